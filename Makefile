@@ -172,6 +172,7 @@ lowest: .venv/.ready
 
 lint: .venv/.ready
 	@$(BIN)/ruff check .
+	@$(BIN)/ruff format --check --quiet .
 	@$(BIN)/mypy
 	@$(BIN)/lint-imports --no-logo
 

@@ -23,7 +23,9 @@ def __getattr__(name: str) -> object:
 def arguments(words: list[str], up: list[str]) -> list[str]:
     from quorate.lab.command import NAME_DEFAULT
 
-    return words if not words or words[0] == "list" else [words[0], "--name", up[-1] if up else NAME_DEFAULT, *words[1:]]
+    return (
+        words if not words or words[0] == "list" else [words[0], "--name", up[-1] if up else NAME_DEFAULT, *words[1:]]
+    )
 
 
 if __name__ == "__main__":

@@ -19,7 +19,9 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="bench", description=__doc__)
     parser.add_argument("stack", choices=("quorate", "peer"))
     parser.add_argument("--repeat", type=int, default=3)
-    parser.add_argument("--only", default=",".join(name for name in MEASURES if name not in LONG), help=f"some of {', '.join(MEASURES)}")
+    parser.add_argument(
+        "--only", default=",".join(name for name in MEASURES if name not in LONG), help=f"some of {', '.join(MEASURES)}"
+    )
     chosen = parser.parse_args()
     stack: Stack = QuorateStack() if chosen.stack == "quorate" else EqualTimersPeerStack()
     problem = needs() or stack.missing()

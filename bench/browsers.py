@@ -66,7 +66,9 @@ def change(browser: Browser, count: int) -> list[int]:
     for number in range(count):
         time.sleep(PAUSE_SECONDS)
         value = f'<nvpair id="bench-seen" name="bench-seen" value="{number}"/>'
-        xml = f'<crm_config><cluster_property_set id="cib-bootstrap-options">{value}</cluster_property_set></crm_config>'
+        xml = (
+            f'<crm_config><cluster_property_set id="cib-bootstrap-options">{value}</cluster_property_set></crm_config>'
+        )
         began = now()
         done = call("cibadmin", "--modify", "--allow-create", "--xml-text", xml)
         if done.returncode:

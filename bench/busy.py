@@ -25,7 +25,12 @@ from quorate.lab.stacks import FLOATING, Stack
 from quorate.lab.stacks.configuration import web
 
 LOSSES = ("; lost:", "Members left:", "manager-gone", "fencing-requested")
-INTERRUPTIONS = ("wire-paused", "view-changed", "A new membership", " is down")  # the last two: of Corosync's ring, and of one of its links
+INTERRUPTIONS = (
+    "wire-paused",
+    "view-changed",
+    "A new membership",
+    " is down",
+)  # the last two: of Corosync's ring, and of one of its links
 
 
 def compute() -> None:
@@ -44,7 +49,10 @@ def lose(lab: Laboratory, percent: int) -> None:
     """Each node loses so many of the heartbeats that come to it."""
     rule = f"add rule inet loss i meta l4proto udp numgen random mod 100 < {percent} counter drop"
     for node in THREE:
-        lab.run(node, ["nft", f"add table inet loss; add chain inet loss i {{ type filter hook input priority 0; }}; {rule}"])
+        lab.run(
+            node,
+            ["nft", f"add table inet loss; add chain inet loss i {{ type filter hook input priority 0; }}; {rule}"],
+        )
 
 
 def lost_packets(lab: Laboratory) -> int:
@@ -59,7 +67,9 @@ def lines_of(stack: Stack, lab: Laboratory) -> dict[str, list[str]]:
 def main() -> int:
     parser = argparse.ArgumentParser(prog="bench.busy", description=__doc__)
     parser.add_argument("--minutes", type=float, default=10)
-    parser.add_argument("--hogs", type=int, choices=(0, 1, 2), default=2, help="for each core; 0: other work keeps them busy")
+    parser.add_argument(
+        "--hogs", type=int, choices=(0, 1, 2), default=2, help="for each core; 0: other work keeps them busy"
+    )
     parser.add_argument("--token-min", type=int, default=0, metavar="MS", help="let the token adapt, down to this")
     parser.add_argument("--engine", choices=sorted(STACKS), default="heartbeat")
     parser.add_argument("--token", type=int, default=1000, metavar="MS", help="how long a node may be silent")

@@ -75,7 +75,9 @@ def measured(stack: Stack, repeat: int) -> dict[str, Cost]:
     with cluster(stack, THREE, configuration) as lab:
         stack.until(f"{RESOURCES} resources running", lambda: dummies_running(lab) == RESOURCES, timeout=180, step=0.5)
         stack.runs(lab, "n1", [f"d{number}" for number in range(1, RESOURCES + 1)])
-        done = lab.run("n1", [sys.executable, "-IS", INSIDE, "calls", str(repeat)], input=json.dumps(asked), timeout=600)
+        done = lab.run(
+            "n1", [sys.executable, "-IS", INSIDE, "calls", str(repeat)], input=json.dumps(asked), timeout=600
+        )
     return {
         name: Cost(durations=tuple(each / 1e6 for each in cost["durations"]), processor=cost["processor"] / 1e6)
         for name, cost in json.loads(done.stdout).items()
@@ -85,12 +87,16 @@ def measured(stack: Stack, repeat: int) -> dict[str, Cost]:
 def figures(ours: Mapping[str, Cost], theirs: Mapping[str, Cost]) -> list[Figure]:
     return [
         Figure(
-            name=name, unit="ms", samples=cost.durations, bar=HELPER_MS if name in HELPERS else OTHER_MS, digits=0,
+            name=name,
+            unit="ms",
+            samples=cost.durations,
+            bar=HELPER_MS if name in HELPERS else OTHER_MS,
+            digits=0,
             peer=_peer(theirs[name]) if name in theirs else "",
             method=f"whole process on a node of three with 100 resources; processor time {cost.processor:.0f} ms",
         )
         for name, cost in ours.items()
-    ]  # fmt: skip
+    ]
 
 
 def _peer(cost: Cost) -> str:
@@ -122,7 +128,10 @@ def main() -> int:
     for figure in found:
         print(figure.text(against_bar=True), flush=True)
     missed = [figure.name for figure in found if figure.bar is not None and figure.median > figure.bar]
-    print(f"{len(found) - len(missed)} of {len(found)} within their bars" + (f"; missed: {', '.join(missed)}" if missed else ""))
+    print(
+        f"{len(found) - len(missed)} of {len(found)} within their bars"
+        + (f"; missed: {', '.join(missed)}" if missed else "")
+    )
     return 1 if missed else 0
 
 

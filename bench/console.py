@@ -36,15 +36,39 @@ def console(stack: Stack, repeat: int) -> list[Figure]:
             own_mb = next(int(line.split()[1]) for line in file if line.startswith("Private_Dirty:")) / 1024
         loads = _streams(lab, tokens, repeat)
     return [
-        Figure(name="the console's first page", unit="ms", samples=tuple(pages), bar=200, digits=0,
-               method="three nodes; median of 20 requests on one TLS connection within a node"),
-        Figure(name="a change is seen", unit="ms", samples=tuple(changes), bar=300, digits=0,
-               method="from the begin of a `cibadmin --modify` to the event in an open stream; median of 10"),
-        Figure(name=f"the manager with {STREAMS} open streams", unit="% of a core", samples=tuple(loads), bar=2, digits=2,
-               method=f"{SECONDS} s without a change, streams from two nodes; what it uses without them is included"),
-        Figure(name="memory of the console", unit="MB", samples=(own_mb,), bar=15, digits=0,
-               method="what it does not share with the other processes of its node, after these requests"),
-    ]  # fmt: skip
+        Figure(
+            name="the console's first page",
+            unit="ms",
+            samples=tuple(pages),
+            bar=200,
+            digits=0,
+            method="three nodes; median of 20 requests on one TLS connection within a node",
+        ),
+        Figure(
+            name="a change is seen",
+            unit="ms",
+            samples=tuple(changes),
+            bar=300,
+            digits=0,
+            method="from the begin of a `cibadmin --modify` to the event in an open stream; median of 10",
+        ),
+        Figure(
+            name=f"the manager with {STREAMS} open streams",
+            unit="% of a core",
+            samples=tuple(loads),
+            bar=2,
+            digits=2,
+            method=f"{SECONDS} s without a change, streams from two nodes; what it uses without them is included",
+        ),
+        Figure(
+            name="memory of the console",
+            unit="MB",
+            samples=(own_mb,),
+            bar=15,
+            digits=0,
+            method="what it does not share with the other processes of its node, after these requests",
+        ),
+    ]
 
 
 def _opened(stack: QuorateStack, lab: Laboratory) -> list[str]:
@@ -70,7 +94,9 @@ def _streams(lab: Laboratory, tokens: list[str], repeat: int) -> list[float]:
     (manager,) = lab.pids("n1", "quorated")
     clients = []
     for node, given in (("n2", tokens[: TOKENS // 2]), ("n3", tokens[TOKENS // 2 :])):
-        client = lab.popen(node, _argv("streams", STREAMS // 2), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        client = lab.popen(
+            node, _argv("streams", STREAMS // 2), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+        )
         assert client.stdin is not None and client.stdout is not None
         client.stdin.write(f"{' '.join(given)}\n")
         client.stdin.flush()

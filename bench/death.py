@@ -48,7 +48,11 @@ def parent(pid: int) -> int:
 
 
 def children(pid: int) -> list[int]:
-    return [int(each) for task in os.listdir(f"/proc/{pid}/task") for each in read(f"/proc/{pid}/task/{task}/children").split()]
+    return [
+        int(each)
+        for task in os.listdir(f"/proc/{pid}/task")
+        for each in read(f"/proc/{pid}/task/{task}/children").split()
+    ]
 
 
 def family(pid: int) -> list[int]:
@@ -70,7 +74,10 @@ def end(kind: str, what: str) -> float:
     """Returns when."""
     if kind in ("address", "mount"):
         began = now()
-        subprocess.run(["ip", "address", "delete", f"{what}/24", "dev", "eth0"] if kind == "address" else ["umount", what], check=True)
+        subprocess.run(
+            ["ip", "address", "delete", f"{what}/24", "dev", "eth0"] if kind == "address" else ["umount", what],
+            check=True,
+        )
         return began
     pid = first_process(what)
     if not pid:

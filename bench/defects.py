@@ -76,67 +76,162 @@ STATUS, PROGRAM, CERTIFICATE = "/var/lib/dpkg/status", "/usr/sbin/nginx", "/etc/
 TAKER = "import socket, time; s = socket.create_server(('', 443)); open('/run/taken', 'w').close(); time.sleep(3600)"
 ROUNDS = (  # the defects of a round are there at the same time; `nginx -t` tells only the first that it meets
     (
-        Defect("missing package", f"sed -i '/^Package: nginx$/,/^$/d' {STATUS}; rm {PROGRAM}", ("package nginx is not installed",),
-               f"{STATUS} {PROGRAM}"),
+        Defect(
+            "missing package",
+            f"sed -i '/^Package: nginx$/,/^$/d' {STATUS}; rm {PROGRAM}",
+            ("package nginx is not installed",),
+            f"{STATUS} {PROGRAM}",
+        ),
         Defect("missing user", "sed -i /^shop:/d /etc/passwd", ("no user shop",), "/etc/passwd"),
-        Defect("missing mount point", "rmdir /var/lib/shop/mounted", ("mount point /var/lib/shop/mounted",),
-               mend="mkdir /var/lib/shop/mounted"),
-        Defect("mount at boot", "echo '/dev/sdz1 /var/lib/shop/mounted ext4 defaults 0 0' >>/etc/fstab", ("/etc/fstab mounts",),
-               "/etc/fstab"),
-        Defect("certificate that has ended", f"cp /etc/spare/ended.crt {CERTIFICATE}", (CERTIFICATE, "has ended"), CERTIFICATE),
-        Defect("no default route", "ip route delete default", ("no default route",), mend="ip route add default via 10.77.0.200"),
+        Defect(
+            "missing mount point",
+            "rmdir /var/lib/shop/mounted",
+            ("mount point /var/lib/shop/mounted",),
+            mend="mkdir /var/lib/shop/mounted",
+        ),
+        Defect(
+            "mount at boot",
+            "echo '/dev/sdz1 /var/lib/shop/mounted ext4 defaults 0 0' >>/etc/fstab",
+            ("/etc/fstab mounts",),
+            "/etc/fstab",
+        ),
+        Defect(
+            "certificate that has ended",
+            f"cp /etc/spare/ended.crt {CERTIFICATE}",
+            (CERTIFICATE, "has ended"),
+            CERTIFICATE,
+        ),
+        Defect(
+            "no default route",
+            "ip route delete default",
+            ("no default route",),
+            mend="ip route add default via 10.77.0.200",
+        ),
         Defect("missing name", "sed -i /orders-db/d /etc/hosts", ("does not have the name orders-db",), "/etc/hosts"),
-        Defect("taken port", f"setsid /usr/bin/python3 -Ic \"{TAKER}\" >/dev/null 2>&1 & echo $! >/run/taker; "
-               "until [ -e /run/taken ]; do sleep 0.2; done", ("port 443", "python3"), mend="kill $(cat /run/taker)"),
+        Defect(
+            "taken port",
+            f'setsid /usr/bin/python3 -Ic "{TAKER}" >/dev/null 2>&1 & echo $! >/run/taker; '
+            "until [ -e /run/taken ]; do sleep 0.2; done",
+            ("port 443", "python3"),
+            mend="kill $(cat /run/taker)",
+        ),
     ),
     (
-        Defect("other version", f"sed -i '/^Package: nginx$/,/^$/s/^Version: .*/Version: 1.18.0-6/' {STATUS}", ("nginx", "1.18.0-6"),
-               STATUS),
+        Defect(
+            "other version",
+            f"sed -i '/^Package: nginx$/,/^$/s/^Version: .*/Version: 1.18.0-6/' {STATUS}",
+            ("nginx", "1.18.0-6"),
+            STATUS,
+        ),
         Defect("damaged program", f"echo >>{PROGRAM}", (PROGRAM, "not as its package"), PROGRAM),
-        Defect("missing file", "rm /etc/nginx/mime.types", ("/etc/nginx/mime.types is missing",), "/etc/nginx/mime.types"),
-        Defect("other settings", "sed -i s/64/32/ /etc/nginx/nginx.conf", ("nginx.conf differs", "line 4"), "/etc/nginx/nginx.conf"),
-        Defect("other number of a user", "sed -i s/^shop:x:4711/shop:x:4712/ /etc/passwd", ("shop", "4712", "4711"), "/etc/passwd"),
-        Defect("other owner of a key", "chown shop /etc/shop/server.key", ("server.key belongs to shop",), "/etc/shop/server.key"),
-        Defect("missing folder of logs", "mv /var/log/shop /var/log/away", ("/var/log/shop is missing",),
-               mend="mv /var/log/away /var/log/shop"),
-        Defect("rule of the firewall", "nft 'add table inet f; add chain inet f c { type filter hook input priority 0; }; "
-               "add rule inet f c tcp dport 443 drop'", ("dport 443 drop",), mend="nft delete table inet f"),
-        Defect("certificate that is not valid yet", f"cp /etc/spare/early.crt {CERTIFICATE}", (CERTIFICATE, "not valid before"),
-               CERTIFICATE),
+        Defect(
+            "missing file", "rm /etc/nginx/mime.types", ("/etc/nginx/mime.types is missing",), "/etc/nginx/mime.types"
+        ),
+        Defect(
+            "other settings",
+            "sed -i s/64/32/ /etc/nginx/nginx.conf",
+            ("nginx.conf differs", "line 4"),
+            "/etc/nginx/nginx.conf",
+        ),
+        Defect(
+            "other number of a user",
+            "sed -i s/^shop:x:4711/shop:x:4712/ /etc/passwd",
+            ("shop", "4712", "4711"),
+            "/etc/passwd",
+        ),
+        Defect(
+            "other owner of a key",
+            "chown shop /etc/shop/server.key",
+            ("server.key belongs to shop",),
+            "/etc/shop/server.key",
+        ),
+        Defect(
+            "missing folder of logs",
+            "mv /var/log/shop /var/log/away",
+            ("/var/log/shop is missing",),
+            mend="mv /var/log/away /var/log/shop",
+        ),
+        Defect(
+            "rule of the firewall",
+            "nft 'add table inet f; add chain inet f c { type filter hook input priority 0; }; "
+            "add rule inet f c tcp dport 443 drop'",
+            ("dport 443 drop",),
+            mend="nft delete table inet f",
+        ),
+        Defect(
+            "certificate that is not valid yet",
+            f"cp /etc/spare/early.crt {CERTIFICATE}",
+            (CERTIFICATE, "not valid before"),
+            CERTIFICATE,
+        ),
     ),
     (
-        Defect("package installed in part", f"sed -i '/^Package: nginx$/,/^$/s/ok installed/ok unpacked/' {STATUS}", ("only in part",),
-               STATUS),
-        Defect("missing library", f"sed -i s/libcrypt.so.1/libcrypt.so.9/ {PROGRAM}", ("libcrypt.so.9 is missing",), PROGRAM),
-        Defect("full file system", "mount -t tmpfs -o size=64k,mode=755 full /var/log/shop && fallocate -l 64k /var/log/shop/old.log",
-               ("/var/log/shop is full",), mend="umount /var/log/shop"),
-        Defect("certificate for another name", f"cp /etc/spare/stranger.crt {CERTIFICATE}", (CERTIFICATE, "shop.example.com"), CERTIFICATE),
-        Defect("one more file of settings", "echo 'deny all;' >/etc/shop/sites/test.conf", ("/etc/shop/sites/test.conf",),
-               mend="rm /etc/shop/sites/test.conf"),
-        Defect("closed folder far above the pages", "chmod 700 /var/lib/shop-errors", ("/var/lib/shop-errors has the mode 0700",),
-               mend="chmod 755 /var/lib/shop-errors"),
+        Defect(
+            "package installed in part",
+            f"sed -i '/^Package: nginx$/,/^$/s/ok installed/ok unpacked/' {STATUS}",
+            ("only in part",),
+            STATUS,
+        ),
+        Defect(
+            "missing library",
+            f"sed -i s/libcrypt.so.1/libcrypt.so.9/ {PROGRAM}",
+            ("libcrypt.so.9 is missing",),
+            PROGRAM,
+        ),
+        Defect(
+            "full file system",
+            "mount -t tmpfs -o size=64k,mode=755 full /var/log/shop && fallocate -l 64k /var/log/shop/old.log",
+            ("/var/log/shop is full",),
+            mend="umount /var/log/shop",
+        ),
+        Defect(
+            "certificate for another name",
+            f"cp /etc/spare/stranger.crt {CERTIFICATE}",
+            (CERTIFICATE, "shop.example.com"),
+            CERTIFICATE,
+        ),
+        Defect(
+            "one more file of settings",
+            "echo 'deny all;' >/etc/shop/sites/test.conf",
+            ("/etc/shop/sites/test.conf",),
+            mend="rm /etc/shop/sites/test.conf",
+        ),
+        Defect(
+            "closed folder far above the pages",
+            "chmod 700 /var/lib/shop-errors",
+            ("/var/lib/shop-errors has the mode 0700",),
+            mend="chmod 755 /var/lib/shop-errors",
+        ),
         Defect("smaller packets", "ip link set eth0 mtu 1400", ("1400", "1500"), mend="ip link set eth0 mtu 1500"),
     ),
+    (Defect("typing error", "echo 'gzipp on;' >/etc/shop/sites/a.conf", ("gzipp",), "/etc/shop/sites/a.conf"),),
     (
-        Defect("typing error", "echo 'gzipp on;' >/etc/shop/sites/a.conf", ("gzipp",), "/etc/shop/sites/a.conf"),
+        Defect(
+            "key of another certificate",
+            "cp /etc/spare/other.key /etc/shop/server.key",
+            ("server.key", "mismatch"),
+            "/etc/shop/server.key",
+        ),
     ),
     (
-        Defect("key of another certificate", "cp /etc/spare/other.key /etc/shop/server.key", ("server.key", "mismatch"),
-               "/etc/shop/server.key"),
-    ),
-    (
-        Defect("link to nothing", "ln -sf /etc/gone /etc/shop/sites/a.conf", ("/etc/shop/sites/a.conf is missing",),
-               "/etc/shop/sites/a.conf"),
+        Defect(
+            "link to nothing",
+            "ln -sf /etc/gone /etc/shop/sites/a.conf",
+            ("/etc/shop/sites/a.conf is missing",),
+            "/etc/shop/sites/a.conf",
+        ),
         Defect("program that may not be executed", f"chmod a-x {PROGRAM}", (PROGRAM, "0644"), PROGRAM),
     ),
-)  # fmt: skip
+)
 
 
 def certificates() -> dict[str, tuple[str, int]]:
     key, other = (ec.generate_private_key(ec.SECP256R1()) for _ in range(2))
 
     def private(which: ec.EllipticCurvePrivateKey) -> tuple[str, int]:
-        text = which.private_bytes(serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
+        text = which.private_bytes(
+            serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
+        )
         return text.decode(), 0o600
 
     def signed(first_day: int, last_day: int, host: str = "shop.example.com") -> tuple[str, int]:
@@ -147,16 +242,21 @@ def certificates() -> dict[str, tuple[str, int]]:
         return builder.sign(key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM).decode(), 0o644
 
     return {
-        CERTIFICATE: signed(-1, 365), "/etc/shop/server.key": private(key), "/etc/spare/other.key": private(other),
-        "/etc/spare/ended.crt": signed(-365, -1), "/etc/spare/early.crt": signed(30, 365),
+        CERTIFICATE: signed(-1, 365),
+        "/etc/shop/server.key": private(key),
+        "/etc/spare/other.key": private(other),
+        "/etc/spare/ended.crt": signed(-365, -1),
+        "/etc/spare/early.crt": signed(30, 365),
         "/etc/spare/stranger.crt": signed(-1, 365, "test.example.com"),
-    }  # fmt: skip
+    }
 
 
 def set_up(stack: QuorateStack, lab: Laboratory) -> None:
     for node in TWO:  # a node of the laboratory begins without a list of packages
         place = f"{lab.directory}/{node}/lib/dpkg"
-        shutil.copytree(f"{lab.directory}/{HOME}/lib/dpkg" if node != HOME else "/var/lib/dpkg", place, dirs_exist_ok=True)
+        shutil.copytree(
+            f"{lab.directory}/{HOME}/lib/dpkg" if node != HOME else "/var/lib/dpkg", place, dirs_exist_ok=True
+        )
     lab.power_on()
     for node in TWO:
         lab.run(node, ["sh", "-c", PREPARE])
@@ -164,24 +264,33 @@ def set_up(stack: QuorateStack, lab: Laboratory) -> None:
     given = {"device": "/var/lib/shop/disk", "directory": "/var/lib/shop/mounted", "fstype": "none", "options": "bind"}
     group = f'<group id="web">{primitive("pages", "ocf:heartbeat:Filesystem", given)}{address()}{server()}</group>'
     home = f'<rsc_location id="home" rsc="web" node="{HOME}" score="100"/>'
-    stack.configure(lab, HOME, Configuration(properties=properties(TWO), resources=(power(TWO), group), constraints=(home,)))
+    stack.configure(
+        lab, HOME, Configuration(properties=properties(TWO), resources=(power(TWO), group), constraints=(home,))
+    )
     stack.runs(lab, HOME, PARTS, timeout=300)
 
 
 def findings(lab: Laboratory) -> list[str]:
     told = json.loads(lab.run(HOME, ["quorate", "drill", "--check", "--json"], check=False, timeout=600).stdout)
-    return [f"{lack['node']}: {lack['text']}" for lack in told["lacks"]] + [f"not checked: {each}" for each in told["not_checked"]]
+    return [f"{lack['node']}: {lack['text']}" for lack in told["lacks"]] + [
+        f"not checked: {each}" for each in told["not_checked"]
+    ]
 
 
 def named(lab: Laboratory, defects: Sequence[Defect]) -> int:
     """How many of them are."""
     changed = " ".join(each.changed for each in defects)
-    lab.run(STANDBY, ["sh", "-ec", "\n".join((f"tar -cPf {KEPT} /etc/hostname {changed}", *(each.plant for each in defects)))])
+    lab.run(
+        STANDBY,
+        ["sh", "-ec", "\n".join((f"tar -cPf {KEPT} /etc/hostname {changed}", *(each.plant for each in defects)))],
+    )
     found = findings(lab)
     lab.run(STANDBY, ["sh", "-ec", "\n".join((f"tar -xpPf {KEPT}", *(each.mend for each in defects)))])
     count = 0
     for defect in defects:
-        naming = [each for each in found if each.startswith(f"{STANDBY}:") and all(word in each for word in defect.named)]
+        naming = [
+            each for each in found if each.startswith(f"{STANDBY}:") and all(word in each for word in defect.named)
+        ]
         print(f"{defect.name}: {naming[0] if naming else f'NOT NAMED in {found}'}", flush=True)
         count += bool(naming)
     return count
@@ -194,10 +303,17 @@ def main() -> int:
     rounds = [[each for each in defects if not words or any(word in each.name for word in words)] for defects in ROUNDS]
     count = sum(map(len, rounds))
     stack = QuorateStack()
-    if problem := needs() or stack.missing() or ("" if os.path.exists(STATUS) else "The defects of packages are those of dpkg"):
+    if (
+        problem := needs()
+        or stack.missing()
+        or ("" if os.path.exists(STATUS) else "The defects of packages are those of dpkg")
+    ):
         print(problem, file=sys.stderr)
         return 1
-    files = {"/etc/nginx/nginx.conf": (NGINX.replace("{node}", "up"), 0o644), "/etc/shop/sites/a.conf": ("gzip on;\n", 0o644)}
+    files = {
+        "/etc/nginx/nginx.conf": (NGINX.replace("{node}", "up"), 0o644),
+        "/etc/shop/sites/a.conf": ("gzip on;\n", 0o644),
+    }
     with Laboratory(stack.plan(TWO, two_node=True, files=files | certificates())) as lab:
         set_up(stack, lab)
         lab.client_start(FLOATING, every_ms=500)
@@ -207,9 +323,13 @@ def main() -> int:
         server_was = lab.run(HOME, ["crm_failcount", "--query", "--resource", "server", "--quiet"]).stdout.strip()
         has_run = server_was == "0" and all(stack.running(lab, HOME)[each] == {HOME} for each in PARTS)
         outage = lab.outage(first.ended)
-    print(f"{found} of {count} defects were named. Said of the sound nodes, before and afterwards: {false_alarms or 'nothing'}")
-    print(f"The service {'ran' if has_run else 'DID NOT RUN'} on {HOME} all the time; longest time between two answers to a client that "
-          f"asks twice a second: {outage.duration_ns / 1e9 if outage else 0.5:.1f} s; load {os.getloadavg()[1]:.0f}")  # fmt: skip
+    print(
+        f"{found} of {count} defects were named. Said of the sound nodes, before and afterwards: {false_alarms or 'nothing'}"
+    )
+    print(
+        f"The service {'ran' if has_run else 'DID NOT RUN'} on {HOME} all the time; longest time between two answers to a client that "
+        f"asks twice a second: {outage.duration_ns / 1e9 if outage else 0.5:.1f} s; load {os.getloadavg()[1]:.0f}"
+    )
     return 0 if found == count and has_run and not false_alarms else 1
 
 

@@ -23,7 +23,9 @@ from quorate.lab.stacks.configuration import WEB_RESOURCES, web
 from quorate.model.state import drills
 
 HEAD = ("Drill", "There: predicted", "measured", "Back: predicted", "measured", "Longest from outside", "Load")
-ORDER_S = 10  # a fencing that a killed drill has ordered is over by then; before it, the service only seems to be at home
+ORDER_S = (
+    10  # a fencing that a killed drill has ordered is over by then; before it, the service only seems to be at home
+)
 LIMIT_S = 45  # of a drill that is stopped
 MEASURING = "measuring"
 STEPS = (  # whether it is hard, and what it says when the step begins
@@ -41,7 +43,9 @@ class Site:
         (self.home,) = stack.running(lab, TWO[0])["server"]
         (self.other,) = set(TWO) - {self.home}
         lab.client_start(FLOATING)
-        lab.run(self.other, ["stonith_admin", "--reboot", self.home])  # a hard drill wants a fence device that has worked
+        lab.run(
+            self.other, ["stonith_admin", "--reboot", self.home]
+        )  # a hard drill wants a fence device that has worked
         self.settle()
         lab.run(self.other, ["crm", "--wait", "resource", "move", "web", self.home], timeout=300)
         self.clear()
@@ -58,7 +62,11 @@ class Site:
         """Without any help: nobody switches a node on, or types anything."""
         running = self.stack.running(self.lab, self.other)
         last = self.lab.last_request()
-        return all(running.get(each) == {self.home} for each in WEB_RESOURCES) and last is not None and last.answer == self.home
+        return (
+            all(running.get(each) == {self.home} for each in WEB_RESOURCES)
+            and last is not None
+            and last.answer == self.home
+        )
 
     def outside_s(self, since: int) -> float:
         outage = self.lab.outage(since)
@@ -89,12 +97,16 @@ def carried_out(site: Site, count: int) -> Iterator[bool]:
             steps = site.last_drill().steps
             errors += [(step.measured_ms - step.predicted_ms) / 1000 for step in steps]
             times = [f"{ms / 1000:.1f}" for step in steps for ms in (step.predicted_ms, step.measured_ms)]
-            print(f"| {name} | {' | '.join(times)} | {site.outside_s(began):.1f} | {os.getloadavg()[0]:.0f} |", flush=True)
+            print(
+                f"| {name} | {' | '.join(times)} | {site.outside_s(began):.1f} | {os.getloadavg()[0]:.0f} |", flush=True
+            )
             site.settle()
         yield done.returncode == 0 and site.is_home()
     if errors:
-        print(f"\nSeconds without an answer. Measured less predicted: median {statistics.median(errors):+.1f} s, "
-              f"from {min(errors):+.1f} to {max(errors):+.1f} s; {os.cpu_count()} cores")  # fmt: skip
+        print(
+            f"\nSeconds without an answer. Measured less predicted: median {statistics.median(errors):+.1f} s, "
+            f"from {min(errors):+.1f} to {max(errors):+.1f} s; {os.cpu_count()} cores"
+        )
 
 
 def stopped(site: Site) -> Iterator[bool]:
@@ -103,7 +115,9 @@ def stopped(site: Site) -> Iterator[bool]:
     for is_hard, step in STEPS:
         for number in (signal.SIGINT, signal.SIGKILL):
             began = boottime_ns()
-            process = lab.popen(site.other, [*command(is_hard), "--limit", str(LIMIT_S)], stdout=subprocess.PIPE, text=True)
+            process = lab.popen(
+                site.other, [*command(is_hard), "--limit", str(LIMIT_S)], stdout=subprocess.PIPE, text=True
+            )
             if step == MEASURING:
                 is_reached = bool(lab.await_answer(began, 300, [site.other]))
             else:
@@ -115,8 +129,15 @@ def stopped(site: Site) -> Iterator[bool]:
                 time.sleep(ORDER_S)
             site.stack.until("the way there has ended", lambda: not _is_on_way_there(site), timeout=300, step=2)
             site.stack.until("the service is at home", site.is_home, timeout=300, step=1)
-            told = f"runs on {site.home}, longest outage {site.outside_s(began):.1f} s" if is_reached else "THE STEP WAS NOT REACHED"
-            print(f"{'hard' if is_hard else 'planned'}, {number.name} at \"{step}\": {told}; load {os.getloadavg()[0]:.0f}", flush=True)
+            told = (
+                f"runs on {site.home}, longest outage {site.outside_s(began):.1f} s"
+                if is_reached
+                else "THE STEP WAS NOT REACHED"
+            )
+            print(
+                f'{"hard" if is_hard else "planned"}, {number.name} at "{step}": {told}; load {os.getloadavg()[0]:.0f}',
+                flush=True,
+            )
             site.clear()
             yield is_reached
 

@@ -45,16 +45,22 @@ class GroupLayer(msgspec.Struct, frozen=True, kw_only=True):
 
 
 EMBEDDED = GroupLayer(
-    name="embedded", stack=QuorateStack(), program="flood.py", words=("quorate.host.engine.heartbeat",),
+    name="embedded",
+    stack=QuorateStack(),
+    program="flood.py",
+    words=("quorate.host.engine.heartbeat",),
     boot="mkdir -p /run/quorate /var/lib/quorate; " + _ENGINE.format(root=ROOT, module="quorate.host.engine.heartbeat"),
-)  # fmt: skip
+)
 BARE = GroupLayer(
     name="Corosync, libcpg", stack=PeerStack(), program="cpg.py", words=("corosync -f",), boot="exec corosync -f"
 )
 ON_COROSYNC = GroupLayer(
-    name="quorate on Corosync", stack=QuorateCorosyncStack(), program="flood.py", words=("corosync -f", "corosync_engine"),
+    name="quorate on Corosync",
+    stack=QuorateCorosyncStack(),
+    program="flood.py",
+    words=("corosync -f", "corosync_engine"),
     boot="mkdir -p /run/quorate; corosync -f & " + _ENGINE.format(root=ROOT, module="quorate.host.engine.corosync"),
-)  # fmt: skip
+)
 LAYERS = (EMBEDDED, BARE, ON_COROSYNC)
 
 
@@ -73,11 +79,13 @@ def programs(
     """What the program on each node says, after all have run at once."""
     started = [
         lab.popen(
-            node, [sys.executable, f"{ROOT}/bench/{layer.program}", "3", str(seconds), str(size), mode],
-            stdout=subprocess.PIPE, text=True,
+            node,
+            [sys.executable, f"{ROOT}/bench/{layer.program}", "3", str(seconds), str(size), mode],
+            stdout=subprocess.PIPE,
+            text=True,
         )
         for node, mode in zip(THREE, modes, strict=True)
-    ]  # fmt: skip
+    ]
     answers = [each.communicate(timeout=90)[0] for each in started]
     if any(each.returncode for each in started):
         raise StackError(f"{layer.name}: a program failed")
@@ -127,10 +135,15 @@ def messages(stack: Stack, repeat: int) -> list[Figure]:
         rates, _ = flooded(lab, layer, 200, repeat)
     return [
         Figure(
-            name="ordered messages of 200 bytes, three nodes", unit="/s", samples=tuple(rates), bar=2000, higher_is_better=True,
-            digits=0, method=f"group layer alone; each node keeps 64 under way; deliveries a second at the slowest node over {SECONDS} s",
+            name="ordered messages of 200 bytes, three nodes",
+            unit="/s",
+            samples=tuple(rates),
+            bar=2000,
+            higher_is_better=True,
+            digits=0,
+            method=f"group layer alone; each node keeps 64 under way; deliveries a second at the slowest node over {SECONDS} s",
         )
-    ]  # fmt: skip
+    ]
 
 
 def compared(stack: Stack, repeat: int) -> list[Figure]:
@@ -155,30 +168,45 @@ def _alone(lab: Laboratory, layer: GroupLayer, repeat: int, rates: dict[tuple[st
         rates[layer.name, size] = statistics.median(flood)
         figures += [
             Figure(
-                name=f"{layer.name}: messages of {text}", unit="/s", samples=tuple(flood), digits=0, higher_is_better=True,
+                name=f"{layer.name}: messages of {text}",
+                unit="/s",
+                samples=tuple(flood),
+                digits=0,
+                higher_is_better=True,
                 method="three nodes flood (64 under way each; of 64 KiB 1 MiB); deliveries a second at the slowest node",
             ),
             Figure(
-                name=f"{layer.name}: processor under messages of {text}", unit="% of a core", samples=tuple(shares), digits=0,
+                name=f"{layer.name}: processor under messages of {text}",
+                unit="% of a core",
+                samples=tuple(shares),
+                digits=0,
                 method="group layer of one node while all three flood",
             ),
             Figure(
-                name=f"{layer.name}: delay of a lone message of {text}", unit="ms", samples=tuple(pinged(lab, layer, size, repeat)),
-                digits=3, method="one at a time from the node with the highest id, until it is delivered there; medians of 2 s",
+                name=f"{layer.name}: delay of a lone message of {text}",
+                unit="ms",
+                samples=tuple(pinged(lab, layer, size, repeat)),
+                digits=3,
+                method="one at a time from the node with the highest id, until it is delivered there; medians of 2 s",
             ),
-        ]  # fmt: skip
+        ]
     _, memory = processes(lab, layer)
     return [
         *figures,
         Figure(
-            name=f"{layer.name}: processor, idle", unit="% of a core", samples=(idle_share,),
+            name=f"{layer.name}: processor, idle",
+            unit="% of a core",
+            samples=(idle_share,),
             method="group layer of one node of three, 20 s without a message",
         ),
         Figure(
-            name=f"{layer.name}: memory", unit="MB", samples=(memory,), digits=0,
+            name=f"{layer.name}: memory",
+            unit="MB",
+            samples=(memory,),
+            digits=0,
             method=f"proportional set size of the same processes after the floods ({fresh:.0f} MB before them)",
         ),
-    ]  # fmt: skip
+    ]
 
 
 def _held_against(figures: list[Figure], rates: dict[tuple[str, int], float]) -> list[Figure]:

@@ -63,7 +63,15 @@ def change_s(present: str, kind: str, xml: str) -> float:
     cib = Cib.parse(EMPTY.replace("<resources/>", present).encode())
     section = None if kind == "patch" else "resources"
     entry = Change(
-        request="r", origin="n1", client="bench", user="root", kind=kind, section=section, xml=xml.encode(), allow_create=True, at=1
+        request="r",
+        origin="n1",
+        client="bench",
+        user="root",
+        kind=kind,
+        section=section,
+        xml=xml.encode(),
+        allow_create=True,
+        at=1,
     )
     began = time.process_time()
     settled = changes.settled(cib, entry)

@@ -54,7 +54,9 @@ def main() -> int:
     parser.add_argument("--seconds", type=int, default=600)
     chosen = parser.parse_args()
     other = chosen.other.absolute() / ".venv/bin/python"
-    if problem := needs() or ("" if other.exists() else f"There is no {other}: call `make .venv/.ready` in that checkout"):
+    if problem := needs() or (
+        "" if other.exists() else f"There is no {other}: call `make .venv/.ready` in that checkout"
+    ):
         print(problem, file=sys.stderr)
         return 1
     stack, names = QuorateStack(), [f"d{n}" for n in range(1, RESOURCES + 1)]
@@ -69,14 +71,22 @@ def main() -> int:
         before, began = [used(lab) for lab in (own, former)], boottime_ns()
         time.sleep(chosen.seconds)
         after, seconds = [used(lab) for lab in (own, former)], (boottime_ns() - began) / 1e9
-    shares = [[100 * (b - a) / seconds / len(THREE) for a, b in zip(*each, strict=True)] for each in zip(before, after, strict=True)]
+    shares = [
+        [100 * (b - a) / seconds / len(THREE) for a, b in zip(*each, strict=True)]
+        for each in zip(before, after, strict=True)
+    ]
     is_met = True
-    for what, now, then in (("lasting processes", shares[0][0], shares[1][0]), ("with agents", sum(shares[0]), sum(shares[1]))):
+    for what, now, then in (
+        ("lasting processes", shares[0][0], shares[1][0]),
+        ("with agents", sum(shares[0]), sum(shares[1])),
+    ):
         is_met &= now <= GOAL * then
         print(f"{what}: {now:.3f} % of a core, the other checkout {then:.3f} %: {100 * (now / then - 1):+.1f} %")
     print(f"{'within' if is_met else 'MISSES'} the bar: at most {100 * (GOAL - 1):.0f} % more")
-    print(f"processor time for each of three idle nodes over {seconds:.0f} s; {RESOURCES} resources on one of them, monitored every 10 s; "
-          f"{os.cpu_count()} cores, load {os.getloadavg()[1]:.0f}")  # fmt: skip
+    print(
+        f"processor time for each of three idle nodes over {seconds:.0f} s; {RESOURCES} resources on one of them, monitored every 10 s; "
+        f"{os.cpu_count()} cores, load {os.getloadavg()[1]:.0f}"
+    )
     return 0 if is_met else 1
 
 

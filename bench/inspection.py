@@ -54,7 +54,10 @@ def sample_node(lab: Laboratory, node: str, services: Sequence[Service]) -> Samp
 def _count_instances(proc: str, commands: dict[str, bytes], service: Service) -> int:
     """A process is an instance of its own unless its parent belongs to the same service."""
     if service.ends == ("address",):
-        return int(re.search(rf"-- {re.escape(service.what)}\n +/32 host LOCAL".encode(), read(f"{proc}/1/net/fib_trie")) is not None)
+        return int(
+            re.search(rf"-- {re.escape(service.what)}\n +/32 host LOCAL".encode(), read(f"{proc}/1/net/fib_trie"))
+            is not None
+        )
     if service.ends == ("mount",):
         return read(f"{proc}/1/mounts").count(f" {service.what} ".encode())
     pattern = re.compile(COMMAND_LINES[service.name])
@@ -66,8 +69,14 @@ def _count_instances(proc: str, commands: dict[str, bytes], service: Service) ->
 def served(lab: Laboratory, node: str, services: Sequence[Service]) -> set[str]:
     """Return the names of the services that answer a real client on the node."""
     questions = [
-        (service.name, "port" if service.port else service.ends[0], service.what, str(service.port), service.question.sent.hex(),
-         service.question.answer.hex())
+        (
+            service.name,
+            "port" if service.port else service.ends[0],
+            service.what,
+            str(service.port),
+            service.question.sent.hex(),
+            service.question.answer.hex(),
+        )
         for service in services
-    ]  # fmt: skip
+    ]
     return set(lab.run(node, [sys.executable, "-IS", DEATH, "--ask", *map(",".join, questions)]).stdout.split())

@@ -51,23 +51,38 @@ def cib_writes(stack: Stack, repeat: int) -> list[Figure]:
                 library.append(sum(json.loads(writer.communicate()[0]) for writer in connected) / 3)
     figures = [
         Figure(
-            name="CIB write, cibadmin --modify", unit="ms", samples=tuple(latencies), bar=30, peer="36", digits=1,
+            name="CIB write, cibadmin --modify",
+            unit="ms",
+            samples=tuple(latencies),
+            bar=30,
+            peer="36",
+            digits=1,
             method=f"three nodes on disks; median of {count} whole processes, begun one after the other on one node",
         ),
         Figure(
-            name="CIB writes a second, four cibadmin loops", unit="/s", samples=tuple(rates), higher_is_better=True, digits=0,
-            bar=None if library else 300, peer="33",
+            name="CIB writes a second, four cibadmin loops",
+            unit="/s",
+            samples=tuple(rates),
+            higher_is_better=True,
+            digits=0,
+            bar=None if library else 300,
+            peer="33",
             method=f"four loops of {count} whole cibadmin processes each, on one node of three with two cores in all",
         ),
-    ]  # fmt: skip
+    ]
     if library:
         figures.append(
             Figure(
-                name="CIB writes a second, four writers with open connections", unit="/s", samples=tuple(library),
-                higher_is_better=True, bar=300, peer="33, by cibadmin", digits=0,
+                name="CIB writes a second, four writers with open connections",
+                unit="/s",
+                samples=tuple(library),
+                higher_is_better=True,
+                bar=300,
+                peer="33, by cibadmin",
+                digits=0,
                 method="four processes, each one modification after the other through the commands' own library, for 3 s",
             )
-        )  # fmt: skip
+        )
     return figures
 
 
@@ -92,10 +107,15 @@ def attribute(stack: Stack, repeat: int) -> list[Figure]:
             samples.append((json.loads(output) - began) / 1e6)
     return [
         Figure(
-            name="attribute set on one node, readable on another", unit="ms", samples=tuple(samples), bar=40, peer="84", digits=1,
+            name="attribute set on one node, readable on another",
+            unit="ms",
+            samples=tuple(samples),
+            bar=40,
+            peer="84",
+            digits=1,
             method="begin of attrd_updater -U on n1 to the end of the first attrd_updater -Q on n2 that shows it (queries in a loop)",
         )
-    ]  # fmt: skip
+    ]
 
 
 def idle(stack: Stack, repeat: int) -> list[Figure]:
@@ -117,16 +137,23 @@ def idle(stack: Stack, repeat: int) -> list[Figure]:
         memory = pages.used(lasting)
     return [
         Figure(
-            name="idle node with 30 resources monitored every 10 s: processor", unit="% of a core", bar=3, peer="2.6",
+            name="idle node with 30 resources monitored every 10 s: processor",
+            unit="% of a core",
+            bar=3,
+            peer="2.6",
             samples=(100 * sum(after[pid][0] - before[pid][0] for pid in lasting) / seconds,),
             method=f"user and system time of the stack's lasting processes over {IDLE_SECONDS} s, agents left out",
         ),
         Figure(
-            name="idle node with 30 resources monitored every 10 s: memory", unit="MB", bar=120, peer="137 to 165", digits=0,
+            name="idle node with 30 resources monitored every 10 s: memory",
+            unit="MB",
+            bar=120,
+            peer="137 to 165",
+            digits=0,
             samples=(memory / 1e6,),
             method=f"the pages of the same {len(lasting)} processes, each counted once",
         ),
-    ]  # fmt: skip
+    ]
 
 
 def dummies_running(lab: Laboratory) -> int:
@@ -159,10 +186,14 @@ def cold_start(stack: Stack, repeat: int) -> list[Figure]:
             stack.runs(lab, "n1", [f"d{n}" for n in range(1, 33)])
     return [
         Figure(
-            name="cold start, three nodes until 32 resources run", unit="s", samples=tuple(samples), bar=6, peer="10.6 to 28",
+            name="cold start, three nodes until 32 resources run",
+            unit="s",
+            samples=tuple(samples),
+            bar=6,
+            peer="10.6 to 28",
             method="power on of all three nodes to the 32nd Dummy's state file (looked for from outside); defaults otherwise",
         )
-    ]  # fmt: skip
+    ]
 
 
 LONG = ("ordinary",)  # an hour: only when it is named

@@ -16,9 +16,14 @@ TWO = ("n1", "n2")
 
 @contextlib.contextmanager
 def cluster(
-    stack: Stack, nodes: Sequence[str], configuration: Configuration | None, *, two_node: bool = False, direct: tuple[str, ...] = (),
+    stack: Stack,
+    nodes: Sequence[str],
+    configuration: Configuration | None,
+    *,
+    two_node: bool = False,
+    direct: tuple[str, ...] = (),
     token_ms: int = 1000,
-) -> Iterator[Laboratory]:  # fmt: skip
+) -> Iterator[Laboratory]:
     """`direct`: networks that are a cable from one node to the other."""
     plan = stack.plan(nodes, observe=[FLOATING], files=web_server_files(), two_node=two_node, token_ms=token_ms)
     with Laboratory(dataclasses.replace(plan, direct=direct)) as lab:

@@ -23,9 +23,13 @@ EVERY_S = 20
 LIMIT_S = 600  # of each command
 ORDINARY = {  # what administrators and their cron jobs do, by service
     "nginx": ("kill -USR1 $(cat /run/nginx.pid)", "kill -HUP $(cat /run/nginx.pid)"),
-    "apache": ("cd /var/log/apache2 && for log in *.log; do mv $log $log.1; done && kill -USR1 $(cat /var/run/apache2/apache2.pid)",),
+    "apache": (
+        "cd /var/log/apache2 && for log in *.log; do mv $log $log.1; done && kill -USR1 $(cat /var/run/apache2/apache2.pid)",
+    ),
     "redis": ("redis-cli bgsave", "redis-cli config set save '60 1'"),
-    "pgsql": ("psql -h /run/postgresql -U postgres -c 'select pg_reload_conf(), pg_rotate_logfile()' -c 'vacuum' -c 'checkpoint'",),
+    "pgsql": (
+        "psql -h /run/postgresql -U postgres -c 'select pg_reload_conf(), pg_rotate_logfile()' -c 'vacuum' -c 'checkpoint'",
+    ),
     "mariadb": ("mariadb -S /run/mysqld/mysqld.sock -e 'flush logs'",),
 }
 LOAD = """
@@ -47,7 +51,9 @@ while True:
 def ordinary_work(stack: Stack, repeat: int) -> list[Figure]:
     there = [each for each in SERVICES if each.port and each.standard != "systemd" and not each.missing]
     operations = [("monitor", "10s", "60s"), ("start", "0s", "120s"), ("stop", "0s", "120s")]
-    resources = tuple(primitive(each.name, f"ocf:heartbeat:{each.agent}", each.parameters, operations) for each in there)
+    resources = tuple(
+        primitive(each.name, f"ocf:heartbeat:{each.agent}", each.parameters, operations) for each in there
+    )
     print(f"ordinary work of {', '.join(each.name for each in there)} for {SECONDS} s", flush=True)
     with cluster(stack, NODE, None) as lab:
         for each in there:
@@ -55,7 +61,11 @@ def ordinary_work(stack: Stack, repeat: int) -> list[Figure]:
         stack.configure(lab, "n1", Configuration(properties=PROPERTIES, resources=resources))
         stack.runs(lab, "n1", [each.name for each in there], timeout=LIMIT_S)
         before, used, began = _lives(lab, there), usage(lab, "n1"), boottime_ns()
-        load = lab.popen("n1", [sys.executable, "-IS", "-c", LOAD, ",".join(str(each.port) for each in there)], stdout=subprocess.DEVNULL)
+        load = lab.popen(
+            "n1",
+            [sys.executable, "-IS", "-c", LOAD, ",".join(str(each.port) for each in there)],
+            stdout=subprocess.DEVNULL,
+        )
         try:
             done = _work(lab, [each.name for each in there])
         finally:
@@ -70,9 +80,13 @@ def ordinary_work(stack: Stack, repeat: int) -> list[Figure]:
     return [
         Figure(name="restarts in ordinary work", unit="", samples=(restarts,), bar=0, digits=0, method=method),
         Figure(name="failed actions meanwhile", unit="", samples=(failures,), bar=0, digits=0, method=method),
-        Figure(name="processor meanwhile, with the services", unit="% of a core", method=method,
-               samples=(100 * sum(after[pid][0] - used[pid][0] for pid in lasting) / seconds,)),
-    ]  # fmt: skip
+        Figure(
+            name="processor meanwhile, with the services",
+            unit="% of a core",
+            method=method,
+            samples=(100 * sum(after[pid][0] - used[pid][0] for pid in lasting) / seconds,),
+        ),
+    ]
 
 
 def _work(lab: Laboratory, names: list[str]) -> int:
@@ -93,7 +107,10 @@ def _work(lab: Laboratory, names: list[str]) -> int:
 def _lives(lab: Laboratory, services: list[Service]) -> dict[str, tuple[str, str]]:
     """Of each service, what a restart changes: the time of its start, and the number in its pid file."""
     starts = _starts(lab)
-    return {each.name: (starts.get(each.name, ""), lab.run("n1", ["head", "-1", each.what], check=False).stdout) for each in services}
+    return {
+        each.name: (starts.get(each.name, ""), lab.run("n1", ["head", "-1", each.what], check=False).stdout)
+        for each in services
+    }
 
 
 def _starts(lab: Laboratory) -> dict[str, str]:

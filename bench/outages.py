@@ -53,14 +53,19 @@ def killed_node(stack: Stack, repeat: int) -> list[Figure]:
             stack.all_online(lab)
     return [
         Figure(
-            name="outage, active node killed (3 nodes, fencing, token 1000 ms)", unit="s", samples=tuple(outages), bar=2.2,
+            name="outage, active node killed (3 nodes, fencing, token 1000 ms)",
+            unit="s",
+            samples=tuple(outages),
+            bar=2.2,
             method="client outside, a request every 5 ms: last answer before to first answer after the power cut",
         ),
         Figure(
-            name="detection, killed node", unit="s", samples=tuple(detections),
+            name="detection, killed node",
+            unit="s",
+            samples=tuple(detections),
             method="power cut to the arrival of the fencing order at the power switch",
         ),
-    ]  # fmt: skip
+    ]
 
 
 def killed_steady(stack: Stack, repeat: int) -> list[Figure]:
@@ -69,12 +74,17 @@ def killed_steady(stack: Stack, repeat: int) -> list[Figure]:
         raise NotHere("only quorate's own engine has a token that adapts")
     return [
         Figure(
-            name=f"outage, active node killed ({text}, fencing, token {SHORTEST_MS} to 1000 ms)", unit="s",
-            samples=tuple(_steady(stack, nodes, direct) for _ in range(repeat)), bar=0.5,
+            name=f"outage, active node killed ({text}, fencing, token {SHORTEST_MS} to 1000 ms)",
+            unit="s",
+            samples=tuple(_steady(stack, nodes, direct) for _ in range(repeat)),
+            bar=0.5,
             method="as above, after the links have been steady for so long that the token is at its shortest",
         )
-        for text, nodes, direct in (("3 nodes", THREE, ()), ("2 nodes, one link is a cable without a switch", TWO, ("net1",)))
-    ]  # fmt: skip
+        for text, nodes, direct in (
+            ("3 nodes", THREE, ()),
+            ("2 nodes, one link is a cable without a switch", TWO, ("net1",)),
+        )
+    ]
 
 
 def _steady(stack: Stack, nodes: Sequence[str], direct: tuple[str, ...]) -> float:
@@ -101,9 +111,12 @@ def cut_links(stack: Stack, repeat: int) -> list[Figure]:
     name = "outage, all links of the active node cut (2 nodes, fencing, token 1000 ms)"
     method = "every cable of the serving node pulled, the one to the power switch too; client as above"
     without = Figure(
-        name=f"{name}, no head start", unit="s", samples=tuple(_cut(stack, repeat, {"priority-fencing-delay": "0"})), bar=2.0,
+        name=f"{name}, no head start",
+        unit="s",
+        samples=tuple(_cut(stack, repeat, {"priority-fencing-delay": "0"})),
+        bar=2.0,
         method=f"{method}; priority-fencing-delay=0",
-    )  # fmt: skip
+    )
     if stack.name != "quorate":
         return [without]
     method = f"{method}; the first times, the other node does not know yet how fast the power switch is"
@@ -147,7 +160,12 @@ def planned_move(stack: Stack, repeat: int) -> list[Figure]:
             time.sleep(1)
     return [
         Figure(
-            name="outage, planned move (3 nodes)", unit="s", samples=tuple(outages), bar=0.10, peer="0.09", digits=3,
+            name="outage, planned move (3 nodes)",
+            unit="s",
+            samples=tuple(outages),
+            bar=0.10,
+            peer="0.09",
+            digits=3,
             method="a web server on every node; crm_resource --move of the floating address to another; client as above",
         )
-    ]  # fmt: skip
+    ]

@@ -31,12 +31,22 @@ SIZES = "3x30,8x200,16x500,32x1000,32x3000"
 PEER = "/usr/sbin/crm_simulate"
 # (nodes, resources, kind) -> wall seconds allowed
 BARS = {
-    (3, 30, "cold"): 0.3, (8, 200, "cold"): 0.8, (16, 500, "cold"): 1.5, (16, 500, "lost"): 1.2, (32, 1000, "cold"): 6,
-    (32, 1000, "lost"): 4, (32, 3000, "cold"): 25, (32, 3000, "lost"): 14,
+    (3, 30, "cold"): 0.3,
+    (8, 200, "cold"): 0.8,
+    (16, 500, "cold"): 1.5,
+    (16, 500, "lost"): 1.2,
+    (32, 1000, "cold"): 6,
+    (32, 1000, "lost"): 4,
+    (32, 3000, "cold"): 25,
+    (32, 3000, "lost"): 14,
 }
 # the peer's median seconds where the bars were set
 PEER_THEN = {
-    (3, 30, "cold"): 0.03, (8, 200, "cold"): 0.19, (16, 500, "cold"): 1.5, (16, 500, "lost"): 0.9, (32, 1000, "lost"): 4,
+    (3, 30, "cold"): 0.03,
+    (8, 200, "cold"): 0.19,
+    (16, 500, "cold"): 1.5,
+    (16, 500, "lost"): 0.9,
+    (32, 1000, "lost"): 4,
     (32, 3000, "lost"): 23,
 }
 WARM_BARS_MS = {(3, 30): 25, (8, 200): 150}
@@ -65,8 +75,12 @@ def run(command: list[str], runs: Runs, limit: float) -> None:
     """Once, to the end or the limit. Raises OSError when it cannot be started, ChildProcessError when it fails."""
     began = _seconds()
     null = os.open(os.devnull, os.O_RDWR)
-    pid = os.posix_spawn(command[0], command, dict(os.environ), file_actions=[
-        (os.POSIX_SPAWN_DUP2, null, 0), (os.POSIX_SPAWN_DUP2, null, 1), (os.POSIX_SPAWN_DUP2, null, 2)])
+    pid = os.posix_spawn(
+        command[0],
+        command,
+        dict(os.environ),
+        file_actions=[(os.POSIX_SPAWN_DUP2, null, 0), (os.POSIX_SPAWN_DUP2, null, 1), (os.POSIX_SPAWN_DUP2, null, 2)],
+    )
     os.close(null)
     while True:
         done, status, usage = os.wait4(pid, os.WNOHANG)
@@ -145,8 +159,10 @@ def main() -> int:
         commands["pacemaker"] = PEER
     else:
         print(f"the peer is not installed ({PEER}): ours only")
-    print(f"crm_simulate -x FILE -R -Q -G GRAPH on {os.cpu_count()} cores, Linux {platform.release()}, Python "
-          f"{platform.python_version()}, {chosen.repeat} runs each: median wall, least processor time, most memory")
+    print(
+        f"crm_simulate -x FILE -R -Q -G GRAPH on {os.cpu_count()} cores, Linux {platform.release()}, Python "
+        f"{platform.python_version()}, {chosen.repeat} runs each: median wall, least processor time, most memory"
+    )
     sizes = _sizes(chosen.sizes)
     short = False
     points: dict[tuple[str, str], list[tuple[int, float]]] = {}
@@ -161,7 +177,11 @@ def main() -> int:
                 for _ in range(chosen.repeat):  # in turns: what disturbs one disturbs the other
                     for name, runs in here.items():
                         if not runs.stopped:
-                            run([commands[name], "-x", str(file), "-R", "-Q", "-G", f"{scratch}/graph.xml"], runs, chosen.limit)
+                            run(
+                                [commands[name], "-x", str(file), "-R", "-Q", "-G", f"{scratch}/graph.xml"],
+                                runs,
+                                chosen.limit,
+                            )
                 factor = slowness(here.get("pacemaker"), PEER_THEN.get((nodes, resources, kind)))
                 slow[nodes, resources] = max(factor, slow.get((nodes, resources), 1.0))
                 for name, runs in here.items():

@@ -37,7 +37,9 @@ class _Plan:
     def resources(self) -> str:
         count = len(self.nodes)
         rows = [_primitive(name) for name in self.primitives]
-        rows += [f'<group id="{name}">{"".join(_primitive(f"{name}r{k}") for k in range(5))}</group>' for name in self.groups]
+        rows += [
+            f'<group id="{name}">{"".join(_primitive(f"{name}r{k}") for k in range(5))}</group>' for name in self.groups
+        ]
         for number, name in enumerate(self.clones):
             meta = {"clone-max": count if number < 3 else min(3, count), "interleave": "true"}
             rows.append(f'<clone id="{name}">{_meta(name, meta)}{_primitive(f"{name}r")}</clone>')
@@ -59,14 +61,20 @@ class _Plan:
             elif number % 7 == 3 and number > 3:
                 rows.append(_colocation(name, self.primitives[number - 2], "-100"))
         for number, name in enumerate(self.groups):
-            rows.append(f'<rsc_order id="o-{name}" first="{self.clones[number % min(3, len(self.clones))]}" then="{name}"/>')
+            rows.append(
+                f'<rsc_order id="o-{name}" first="{self.clones[number % min(3, len(self.clones))]}" then="{name}"/>'
+            )
             rows.append(self._location(name, "100"))
             if number % 4 == 0 and number // 4 < len(self.promotable):
                 master = self.promotable[number // 4]
-                rows.append(f'<rsc_colocation id="m-{name}" rsc="{name}" with-rsc="{master}" with-rsc-role="Promoted" '
-                            'score="INFINITY"/>')
-                rows.append(f'<rsc_order id="om-{name}" first="{master}" first-action="promote" then="{name}" '
-                            'then-action="start"/>')
+                rows.append(
+                    f'<rsc_colocation id="m-{name}" rsc="{name}" with-rsc="{master}" with-rsc-role="Promoted" '
+                    'score="INFINITY"/>'
+                )
+                rows.append(
+                    f'<rsc_order id="om-{name}" first="{master}" first-action="promote" then="{name}" '
+                    'then-action="start"/>'
+                )
         return "".join(rows)
 
     def _location(self, name: str, score: str) -> str:
@@ -77,24 +85,29 @@ class _Plan:
         for number, name in enumerate(self.nodes, 1):
             scores = "".join(
                 f'<nvpair id="s{number}-{k}" name="master-{clone}r" value="{10 if (k + number) % len(self.nodes) == 0 else 5}"/>'
-                for k, clone in enumerate(self.promotable))
+                for k, clone in enumerate(self.promotable)
+            )
             rows.append(
                 f'<node_state id="{number}" uname="{name}" {_STATE}><transient_attributes id="{number}">'
                 f'<instance_attributes id="s{number}">{scores}</instance_attributes></transient_attributes>'
-                f'<lrm id="{number}"><lrm_resources/></lrm></node_state>')
+                f'<lrm id="{number}"><lrm_resources/></lrm></node_state>'
+            )
         return "".join(rows)
 
 
 def _primitive(name: str, promotable: bool = False) -> str:
     if promotable:
-        operations = (f'<op id="{name}-a" name="monitor" interval="10s" role="Promoted"/>'
-                      f'<op id="{name}-b" name="monitor" interval="11s" role="Unpromoted"/>')
+        operations = (
+            f'<op id="{name}-a" name="monitor" interval="10s" role="Promoted"/>'
+            f'<op id="{name}-b" name="monitor" interval="11s" role="Unpromoted"/>'
+        )
     else:
         operations = f'<op id="{name}-a" name="monitor" interval="10s" timeout="20s"/>'
     return (
         f'<primitive id="{name}" class="ocf" provider="pacemaker" type="{"Stateful" if promotable else "Dummy"}">'
         f'<instance_attributes id="{name}-i"><nvpair id="{name}-i-s" name="state" value="/run/{name}.state"/>'
-        f'</instance_attributes>{_meta(name, {"resource-stickiness": 10})}<operations>{operations}</operations></primitive>')
+        f"</instance_attributes>{_meta(name, {'resource-stickiness': 10})}<operations>{operations}</operations></primitive>"
+    )
 
 
 def _meta(name: str, pairs: dict[str, object]) -> str:
@@ -114,7 +127,8 @@ def cold(nodes: int, resources: int) -> bytes:
         '<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0" '
         f'have-quorum="1" dc-uuid="1"><configuration><crm_config><cluster_property_set id="cib-bootstrap-options">{options}'
         f"</cluster_property_set></crm_config><nodes>{members}</nodes><resources>{plan.resources()}</resources>"
-        f"<constraints>{plan.constraints()}</constraints></configuration><status>{plan.status()}</status></cib>").encode()
+        f"<constraints>{plan.constraints()}</constraints></configuration><status>{plan.status()}</status></cib>"
+    ).encode()
 
 
 def lost(nodes: int, resources: int) -> bytes:
@@ -143,8 +157,10 @@ def _record(places: dict[str, etree._Element], entries: dict[tuple[str, str], et
     holder = entries.get((action.node, action.resource))
     if holder is None:
         holder = entries[action.node, action.resource] = etree.SubElement(
-            lrm, "lrm_resource", {"id": action.resource, "class": "ocf", "provider": "pacemaker",
-                                  "type": action.resource_type or ""})
+            lrm,
+            "lrm_resource",
+            {"id": action.resource, "class": "ocf", "provider": "pacemaker", "type": action.resource_type or ""},
+        )
     rank = {"monitor": 0, "start": 1, "promote": 2}
     for old in holder:
         if old.get("id") == key:
@@ -155,8 +171,24 @@ def _record(places: dict[str, etree._Element], entries: dict[tuple[str, str], et
     if interval != "0":
         parameters["CRM_meta_timeout"] = action.attributes.get("CRM_meta_timeout", "20000")
     transition = f"{action.id}:1:{target}:01234567-89ab-cdef-0123-456789abcdef"
-    etree.SubElement(holder, "lrm_rsc_op", {
-        "id": key, "operation_key": f"{action.resource}_{action.operation}_{interval}", "operation": action.operation,
-        "crm_feature_set": "3.16.1", "transition-key": transition, "transition-magic": f"0:{target};{transition}",
-        "exit-reason": "", "call-id": str(action.id), "rc-code": target, "op-status": "0", "interval": interval,
-        "last-rc-change": str(NOW - 60), "exec-time": "5", "queue-time": "0", "op-digest": parameters_digest(parameters)})
+    etree.SubElement(
+        holder,
+        "lrm_rsc_op",
+        {
+            "id": key,
+            "operation_key": f"{action.resource}_{action.operation}_{interval}",
+            "operation": action.operation,
+            "crm_feature_set": "3.16.1",
+            "transition-key": transition,
+            "transition-magic": f"0:{target};{transition}",
+            "exit-reason": "",
+            "call-id": str(action.id),
+            "rc-code": target,
+            "op-status": "0",
+            "interval": interval,
+            "last-rc-change": str(NOW - 60),
+            "exec-time": "5",
+            "queue-time": "0",
+            "op-digest": parameters_digest(parameters),
+        },
+    )

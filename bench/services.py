@@ -33,13 +33,25 @@ SETTLED_S = 5
 WAITING_NODES = 3
 MONITOR_GOAL_S, BESIDE_AGENT_GOAL_S = 0.2, 0.5
 TOLD = {
-    "first": "first process", "worker": "one worker", "all": "all processes", "address": "the address", "mount": "the mount",
+    "first": "first process",
+    "worker": "one worker",
+    "all": "all processes",
+    "address": "the address",
+    "mount": "the mount",
     "unit": "the unit fails",
-}  # fmt: skip
+}
 HEAD = (
-    "Service (agent)", "What ends", "Interval", "Monitor", "Answer", "Agent: monitor", "stop and start", "Goal",
-    "Pacemaker: monitor", "answer",
-)  # fmt: skip
+    "Service (agent)",
+    "What ends",
+    "Interval",
+    "Monitor",
+    "Answer",
+    "Agent: monitor",
+    "stop and start",
+    "Goal",
+    "Pacemaker: monitor",
+    "answer",
+)
 
 
 class Death(msgspec.Struct, frozen=True):
@@ -59,9 +71,6 @@ class Death(msgspec.Struct, frozen=True):
 Deaths = dict[tuple[str, str], list[Death]]  # by service, and what was ended
 
 
-# ---- measuring ---------------------------------------------------------------------------------------------------------------
-
-
 def measured(stack: Stack, services: Sequence[Service], interval_s: int, repeat: int) -> Deaths:
     """One service after the other, each alone on the node."""
     found: Deaths = {}
@@ -75,10 +84,28 @@ def measured(stack: Stack, services: Sequence[Service], interval_s: int, repeat:
                 for kind in each.ends:
                     found[each.name, kind] = list(_deaths(stack, lab, each, kind, interval_s, repeat))
             except (LaboratoryError, StackError) as error:
-                print(f"{stack.name}, {each.name}, every {interval_s} s: NOT MEASURED: {error}", file=sys.stderr, flush=True)
-            stop = ["crm_resource", "--resource", each.name, "--meta", "--set-parameter", "target-role", "--parameter-value", "Stopped"]
+                print(
+                    f"{stack.name}, {each.name}, every {interval_s} s: NOT MEASURED: {error}",
+                    file=sys.stderr,
+                    flush=True,
+                )
+            stop = [
+                "crm_resource",
+                "--resource",
+                each.name,
+                "--meta",
+                "--set-parameter",
+                "target-role",
+                "--parameter-value",
+                "Stopped",
+            ]
             lab.run("n1", stop, check=False)
-            stack.until(f"{each.name} is stopped", lambda name=each.name: not stack.running(lab, "n1").get(name), 200, 1)  # type: ignore[misc]
+            stack.until(
+                f"{each.name} is stopped",
+                lambda name=each.name: not stack.running(lab, "n1").get(name),
+                200,
+                1,  # type: ignore[misc]
+            )
     return found
 
 
@@ -90,23 +117,33 @@ def side_by_side(stacks: Sequence[Stack], services: Sequence[Service], repeat: i
         for stack, interval_s in itertools.product(stacks, INTERVALS_S):
             key = isinstance(stack, PeerStack), interval_s
             nodes = min(WAITING_NODES, len(services)) if key == (True, max(INTERVALS_S)) else 1
-            runs += [(key, pool.submit(measured, stack, services[number::nodes], interval_s, repeat)) for number in range(nodes)]
+            runs += [
+                (key, pool.submit(measured, stack, services[number::nodes], interval_s, repeat))
+                for number in range(nodes)
+            ]
     for key, run in runs:
         found.setdefault(key, {}).update(run.result())
     return found
 
 
-def _deaths(stack: Stack, lab: Laboratory, service: Service, kind: str, interval_s: int, repeat: int) -> Iterator[Death]:
+def _deaths(
+    stack: Stack, lab: Laboratory, service: Service, kind: str, interval_s: int, repeat: int
+) -> Iterator[Death]:
     """For one that polls, the moment decides: any between two monitors. This stack gets an early one, far from its next poll."""
     is_polling = isinstance(stack, PeerStack)
     for _ in range(max(1, repeat * min(INTERVALS_S) // interval_s) if is_polling else repeat):
         stack.runs(lab, "n1", [service.name], timeout=200)
         time.sleep(SETTLED_S + random.uniform(0, interval_s if is_polling and kind != "worker" else 3))
         asked = (str(service.port), service.question.sent.hex(), service.question.answer.hex(), str(interval_s + 120))
-        told = lab.run("n1", [sys.executable, "-IS", DEATH, service.agent, kind, service.what, *asked], timeout=400).stdout
+        told = lab.run(
+            "n1", [sys.executable, "-IS", DEATH, service.agent, kind, service.what, *asked], timeout=400
+        ).stdout
         death = msgspec.json.decode(told, type=Death)
-        print(f"{stack.name}, {service.name}, {kind}, every {interval_s} s, load {os.getloadavg()[0]:.0f}: {_steps(death)}",
-              file=sys.stderr, flush=True)  # fmt: skip
+        print(
+            f"{stack.name}, {service.name}, {kind}, every {interval_s} s, load {os.getloadavg()[0]:.0f}: {_steps(death)}",
+            file=sys.stderr,
+            flush=True,
+        )
         yield death
         if death.answer is None:
             return
@@ -116,9 +153,6 @@ def _steps(death: Death) -> str:
     actions = (("monitor", death.monitor), ("stop", death.stop), ("start", death.start))
     spans = [f"{name} {' to '.join(f'{at:.2f}' for at in times)}" for name, times in actions if times]
     return ", ".join((*spans, "no answer" if death.answer is None else f"answer {death.answer:.2f}"))
-
-
-# ---- judging -----------------------------------------------------------------------------------------------------------------
 
 
 def misses(kind: str, deaths: Sequence[Death]) -> list[str]:
@@ -153,36 +187,56 @@ def row(service: Service, kind: str, interval_s: int, own: Sequence[Death], peer
     agent = "systemd" if service.standard == "systemd" else service.agent
     restarts = [each.own for each in own if each.start]
     return (
-        service.name if service.name == agent else f"{service.name} ({agent})", TOLD[kind], f"{interval_s} s", *_cells(kind, own),
+        service.name if service.name == agent else f"{service.name} ({agent})",
+        TOLD[kind],
+        f"{interval_s} s",
+        *_cells(kind, own),
         _median([each.monitor[1] - each.monitor[0] for each in own if len(each.monitor) == 2 and kind != "worker"]),
-        _median(restarts) if restarts or not own else "no restart", ", ".join(misses(kind, own)) or "met", *_cells(kind, peer),
-    )  # fmt: skip
+        _median(restarts) if restarts or not own else "no restart",
+        ", ".join(misses(kind, own)) or "met",
+        *_cells(kind, peer),
+    )
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="bench.services", description=__doc__)
-    parser.add_argument("--repeat", type=int, default=3, help="ends of each kind; Pacemaker gets a sixth of them with the long interval")
+    parser.add_argument(
+        "--repeat", type=int, default=3, help="ends of each kind; Pacemaker gets a sixth of them with the long interval"
+    )
     parser.add_argument("--only", default="", help=f"some of {','.join(each.name for each in SERVICES)}")
     parser.add_argument("--alone", action="store_true", help="without Pacemaker")
     chosen = parser.parse_args()
     services = [each for each in SERVICES if not chosen.only or each.name in chosen.only.split(",")]
     stacks = (QuorateStack(),) if chosen.alone else (QuorateStack(), PeerStack())
     absent = sorted({program for each in services for program in each.missing})
-    problems = (needs(), *(each.missing() for each in stacks), absent and f"These programs are not installed: {' '.join(absent)}")
+    problems = (
+        needs(),
+        *(each.missing() for each in stacks),
+        absent and f"These programs are not installed: {' '.join(absent)}",
+    )
     if problem := next(filter(None, problems), "" if services else f"There is no service {chosen.only}"):
         print(problem, file=sys.stderr)
         return 1
     found = side_by_side(stacks, services, chosen.repeat)
     rows = [
-        row(each, kind, interval_s, *(found.get((is_peer, interval_s), {}).get((each.name, kind), ()) for is_peer in (False, True)))
-        for each in services for kind in each.ends for interval_s in INTERVALS_S
-    ]  # fmt: skip
+        row(
+            each,
+            kind,
+            interval_s,
+            *(found.get((is_peer, interval_s), {}).get((each.name, kind), ()) for is_peer in (False, True)),
+        )
+        for each in services
+        for kind in each.ends
+        for interval_s in INTERVALS_S
+    ]
     for cells in (HEAD, ("---",) * len(HEAD), *rows):
         print(f"| {' | '.join(cells)} |")
     met = sum(cells[HEAD.index("Goal")] == "met" for cells in rows)
-    print(f"\n{met} of {len(rows)} rows meet the goal: the monitor begins within {MONITOR_GOAL_S} s, and the service answers within its "
-          f"agent's own stop and start and {BESIDE_AGENT_GOAL_S} s.\nSeconds after the end, medians of {chosen.repeat}, seen on the node "
-          f"itself. {os.cpu_count()} cores, load {os.getloadavg()[2]:.0f}, Linux {platform.release()}")  # fmt: skip
+    print(
+        f"\n{met} of {len(rows)} rows meet the goal: the monitor begins within {MONITOR_GOAL_S} s, and the service answers within its "
+        f"agent's own stop and start and {BESIDE_AGENT_GOAL_S} s.\nSeconds after the end, medians of {chosen.repeat}, seen on the node "
+        f"itself. {os.cpu_count()} cores, load {os.getloadavg()[2]:.0f}, Linux {platform.release()}"
+    )
     return 0 if met == len(rows) else 1
 
 

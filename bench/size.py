@@ -93,7 +93,9 @@ def listing(cib: Path) -> tuple[float, float]:
 def figures(primitives: int, size: int, repeat: int) -> list[Figure]:
     with tempfile.TemporaryDirectory() as directory:
         path = Path(directory, "cib.xml")
-        path.write_text(f"{CIB}{size_cibs.configuration(NODES, primitives, size, POWER, AGENT)}<status/></cib>", encoding="utf-8")
+        path.write_text(
+            f"{CIB}{size_cibs.configuration(NODES, primitives, size, POWER, AGENT)}<status/></cib>", encoding="utf-8"
+        )
         shown = [listing(path) for _ in range(repeat)]
         file = f"{primitives} primitives, {path.stat().st_size / 1e6:.1f} MB"
     cluster = Cluster(primitives, max(0, size - primitives * size_cibs.STATUS_BYTES))
@@ -102,22 +104,35 @@ def figures(primitives: int, size: int, repeat: int) -> list[Figure]:
     again, again_processor = cluster.lose()
     return [
         Figure(
-            name=f"crm configure show, {file}: processor", unit="s", samples=tuple(each[0] for each in shown), bar=SHOW_S,
+            name=f"crm configure show, {file}: processor",
+            unit="s",
+            samples=tuple(each[0] for each in shown),
+            bar=SHOW_S,
             method="the whole process, with CIB_file",
         ),
         Figure(
-            name=f"crm configure show, {file}: memory", unit="MB", samples=tuple(each[1] for each in shown), digits=0,
+            name=f"crm configure show, {file}: memory",
+            unit="MB",
+            samples=tuple(each[1] for each in shown),
+            digits=0,
             method="largest resident size of that process",
         ),
         Figure(
-            name=f"three nodes, {what}: all run", unit="s", samples=(started,), digits=1,
+            name=f"three nodes, {what}: all run",
+            unit="s",
+            samples=(started,),
+            digits=1,
             method=f"virtual time from the power on; processor time of the three nodes together {start_processor:.1f} s",
         ),
         Figure(
-            name=f"three nodes, {what}: a lost node's run again", unit="s", samples=(again,), bar=AGAIN_S, digits=1,
+            name=f"three nodes, {what}: a lost node's run again",
+            unit="s",
+            samples=(again,),
+            bar=AGAIN_S,
+            digits=1,
             method=f"virtual time from the power cut, fencing included; processor time of the two others together {again_processor:.1f} s",
         ),
-    ]  # fmt: skip
+    ]
 
 
 def main() -> int:

@@ -37,7 +37,8 @@ def configuration(nodes: Sequence[str], count: int, size: int, power: str, agent
 
 def _primitive(name: str, number: int, agent: str, text: int) -> str:
     pairs = "".join(
-        f'<nvpair id="{name}-params-option_{each}" name="option_{each}" value="/srv/{name}/part{each}"/>' for each in range(1, PAIRS + 1)
+        f'<nvpair id="{name}-params-option_{each}" name="option_{each}" value="/srv/{name}/part{each}"/>'
+        for each in range(1, PAIRS + 1)
     )
     words = _WORDS.format(number=number)
     long = (words * (text // len(words) + 1))[:text]

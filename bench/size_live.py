@@ -45,7 +45,9 @@ class Cluster:
         for short, long in PATIENT.items():
             xml = xml.replace(short, long)
         began = _now()
-        self._lab.run(THREE[0], ["cibadmin", "--replace", "--scope", "configuration", "--xml-pipe"], input=xml, timeout=300)
+        self._lab.run(
+            THREE[0], ["cibadmin", "--replace", "--scope", "configuration", "--xml-pipe"], input=xml, timeout=300
+        )
         return self._until_all_run(began)
 
     def lose(self) -> float:
@@ -97,17 +99,30 @@ def figures(primitives: int, megabytes: float) -> list[Figure]:
         is_held = primitives <= HELD_TO
         what = f"three live nodes, {primitives} primitives, {megabytes:g} MB"
         return [
-            Figure(name=f"{what}: from the change until all run", unit="s", samples=(loaded,), digits=0, method="one change with cibadmin"),
             Figure(
-                name=f"{what}: a lost node's run again", unit="s", samples=(again,), bar=AGAIN_S if is_held else None, digits=0,
+                name=f"{what}: from the change until all run",
+                unit="s",
+                samples=(loaded,),
+                digits=0,
+                method="one change with cibadmin",
+            ),
+            Figure(
+                name=f"{what}: a lost node's run again",
+                unit="s",
+                samples=(again,),
+                bar=AGAIN_S if is_held else None,
+                digits=0,
                 method="from the power cut, fencing included",
             ),
             Figure(
-                name=f"{what}: memory", unit="MB", samples=(max(after_load, cluster.memory()),),
-                bar=MEMORY_MB if is_held else None, digits=0,
+                name=f"{what}: memory",
+                unit="MB",
+                samples=(max(after_load, cluster.memory()),),
+                bar=MEMORY_MB if is_held else None,
+                digits=0,
                 method="pages of the node that uses most, each counted once; after each of the two",
             ),
-        ]  # fmt: skip
+        ]
 
 
 def main() -> int:
@@ -119,7 +134,9 @@ def main() -> int:
         print(f"NOT MEASURED: {missing}")
         return 1
     found = figures(chosen.primitives, chosen.megabytes)
-    print(f"{os.cpu_count()} cores, load {os.getloadavg()[0]:.0f}, Linux {platform.release()}, Python {platform.python_version()}")
+    print(
+        f"{os.cpu_count()} cores, load {os.getloadavg()[0]:.0f}, Linux {platform.release()}, Python {platform.python_version()}"
+    )
     for figure in found:
         print(figure.text(against_bar=True), flush=True)
     return 0

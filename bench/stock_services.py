@@ -9,7 +9,10 @@ import msgspec
 
 NODE = ("n1",)
 PROPERTIES = {"stonith-enabled": "false", "no-quorum-policy": "ignore"}
-PROCESS, WITH_WORKERS = ("all", "first"), ("worker", "all", "first")  # the first process last: Pacemaker cannot start nginx after that
+PROCESS, WITH_WORKERS = (
+    ("all", "first"),
+    ("worker", "all", "first"),
+)  # the first process last: Pacemaker cannot start nginx after that
 
 
 class Question(msgspec.Struct, frozen=True):
@@ -74,38 +77,131 @@ SYSTEMD = (
     "timeout 100 sh -c 'until busctl --system status org.freedesktop.systemd1; do sleep 0.5; done' >/dev/null 2>&1"
 )
 SERVICES = (
-    Service(name="nginx", agent="nginx", needs=("/usr/sbin/nginx",), parameters={"configfile": "/etc/nginx/tried.conf"}, ends=WITH_WORKERS,
-            what="/run/nginx.pid", port=8088, prepare=f"mkdir -p /var/lib/nginx /var/log/nginx; echo '{NGINX}' >/etc/nginx/tried.conf"),
-    Service(name="apache", agent="apache", needs=("/usr/sbin/apache2",), parameters={"configfile": "/etc/apache2/apache2.conf"},
-            ends=WITH_WORKERS, what="/var/run/apache2/apache2.pid", port=80, prepare="mkdir -p /var/log/apache2 /var/run/apache2"),
-    Service(name="redis", agent="redis", needs=("/usr/bin/redis-server",), parameters={"config": "/var/lib/redis/tried.conf"},
-            ends=("first",), what="/run/redis/redis-server.pid", port=6379, question=PING,
-            prepare=f"mkdir -p /run/redis /var/lib/redis; printf '{REDIS}\\n' >/var/lib/redis/tried.conf; "
-                    "chown redis /run/redis /var/lib/redis /var/lib/redis/tried.conf"),
-    Service(name="pgsql", agent="pgsql", needs=(f"{POSTGRES}/postgres",), ends=WITH_WORKERS, port=5432, question=LOGIN,
-            what="/var/lib/postgresql/tried/postmaster.pid",
-            parameters={"pgctl": f"{POSTGRES}/pg_ctl", "psql": f"{POSTGRES}/psql", "pgdata": "/var/lib/postgresql/tried",
-                                   "socketdir": "/run/postgresql", "logfile": "/dev/null"},
-            prepare="mkdir -p /var/lib/postgresql /run/postgresql; chown postgres /var/lib/postgresql /run/postgresql; "
-                    f"runuser -u postgres -- {POSTGRES}/initdb -A trust -D /var/lib/postgresql/tried >/dev/null; "
-                    "echo \"unix_socket_directories = '/run/postgresql'\" >>/var/lib/postgresql/tried/postgresql.conf"),
-    Service(name="mariadb", agent="mysql", needs=("/usr/sbin/mariadbd",), ends=PROCESS, what="/run/mysqld/mysqld.pid", port=3306,
-            question=GREETING,
-            parameters={"binary": "/usr/bin/mysqld_safe", "pid": "/run/mysqld/mysqld.pid", "socket": "/run/mysqld/mysqld.sock",
-                        "datadir": "/var/lib/mysql"},
-            prepare="mkdir -p /run/mysqld /var/lib/mysql /var/log/mysql; chown mysql /run/mysqld /var/lib/mysql /var/log/mysql; "
-                    "mariadb-install-db --user=mysql --datadir=/var/lib/mysql >/dev/null 2>&1"),
-    Service(name="haproxy", agent="anything", needs=("/usr/sbin/haproxy",), ends=("first",), what="/run/haproxy.pid", port=8091,
-            parameters={"binfile": "/usr/sbin/haproxy", "cmdline_options": "-db -f /etc/haproxy/tried.cfg", "pidfile": "/run/haproxy.pid",
-                        **SILENT},
-            prepare=f"mkdir -p /etc/haproxy; printf '{HAPROXY}\\n' >/etc/haproxy/tried.cfg"),
-    Service(name="python", agent="anything", needs=("/usr/bin/python3",), ends=("first",), what="/run/python.pid", port=8090,
-            parameters={"binfile": "/usr/bin/python3", "cmdline_options": "-m http.server 8090 --directory /run/empty",
-                        "pidfile": "/run/python.pid", **SILENT}, prepare="mkdir -p /run/empty"),
-    Service(name="address", agent="IPaddr2", needs=("/usr/sbin/ip",), parameters={"ip": "10.77.0.99", "cidr_netmask": "24"},
-            ends=("address",), what="10.77.0.99"),
-    Service(name="disk", agent="Filesystem", needs=("/usr/sbin/modprobe",), ends=("mount",), what="/run/tried",
-            prepare="mkdir -p /run/tried", parameters={"device": "/srv", "directory": "/run/tried", "fstype": "none", "options": "bind"}),
-    Service(name="unit", standard="systemd", agent="cache", parameters={}, ends=("unit",), what="/run/cache.pid", port=6380,
-            needs=("/lib/systemd/systemd", "/usr/bin/dbus-monitor", "/usr/bin/redis-server"), question=PING, prepare=SYSTEMD),
-)  # fmt: skip
+    Service(
+        name="nginx",
+        agent="nginx",
+        needs=("/usr/sbin/nginx",),
+        parameters={"configfile": "/etc/nginx/tried.conf"},
+        ends=WITH_WORKERS,
+        what="/run/nginx.pid",
+        port=8088,
+        prepare=f"mkdir -p /var/lib/nginx /var/log/nginx; echo '{NGINX}' >/etc/nginx/tried.conf",
+    ),
+    Service(
+        name="apache",
+        agent="apache",
+        needs=("/usr/sbin/apache2",),
+        parameters={"configfile": "/etc/apache2/apache2.conf"},
+        ends=WITH_WORKERS,
+        what="/var/run/apache2/apache2.pid",
+        port=80,
+        prepare="mkdir -p /var/log/apache2 /var/run/apache2",
+    ),
+    Service(
+        name="redis",
+        agent="redis",
+        needs=("/usr/bin/redis-server",),
+        parameters={"config": "/var/lib/redis/tried.conf"},
+        ends=("first",),
+        what="/run/redis/redis-server.pid",
+        port=6379,
+        question=PING,
+        prepare=f"mkdir -p /run/redis /var/lib/redis; printf '{REDIS}\\n' >/var/lib/redis/tried.conf; "
+        "chown redis /run/redis /var/lib/redis /var/lib/redis/tried.conf",
+    ),
+    Service(
+        name="pgsql",
+        agent="pgsql",
+        needs=(f"{POSTGRES}/postgres",),
+        ends=WITH_WORKERS,
+        port=5432,
+        question=LOGIN,
+        what="/var/lib/postgresql/tried/postmaster.pid",
+        parameters={
+            "pgctl": f"{POSTGRES}/pg_ctl",
+            "psql": f"{POSTGRES}/psql",
+            "pgdata": "/var/lib/postgresql/tried",
+            "socketdir": "/run/postgresql",
+            "logfile": "/dev/null",
+        },
+        prepare="mkdir -p /var/lib/postgresql /run/postgresql; chown postgres /var/lib/postgresql /run/postgresql; "
+        f"runuser -u postgres -- {POSTGRES}/initdb -A trust -D /var/lib/postgresql/tried >/dev/null; "
+        "echo \"unix_socket_directories = '/run/postgresql'\" >>/var/lib/postgresql/tried/postgresql.conf",
+    ),
+    Service(
+        name="mariadb",
+        agent="mysql",
+        needs=("/usr/sbin/mariadbd",),
+        ends=PROCESS,
+        what="/run/mysqld/mysqld.pid",
+        port=3306,
+        question=GREETING,
+        parameters={
+            "binary": "/usr/bin/mysqld_safe",
+            "pid": "/run/mysqld/mysqld.pid",
+            "socket": "/run/mysqld/mysqld.sock",
+            "datadir": "/var/lib/mysql",
+        },
+        prepare="mkdir -p /run/mysqld /var/lib/mysql /var/log/mysql; chown mysql /run/mysqld /var/lib/mysql /var/log/mysql; "
+        "mariadb-install-db --user=mysql --datadir=/var/lib/mysql >/dev/null 2>&1",
+    ),
+    Service(
+        name="haproxy",
+        agent="anything",
+        needs=("/usr/sbin/haproxy",),
+        ends=("first",),
+        what="/run/haproxy.pid",
+        port=8091,
+        parameters={
+            "binfile": "/usr/sbin/haproxy",
+            "cmdline_options": "-db -f /etc/haproxy/tried.cfg",
+            "pidfile": "/run/haproxy.pid",
+            **SILENT,
+        },
+        prepare=f"mkdir -p /etc/haproxy; printf '{HAPROXY}\\n' >/etc/haproxy/tried.cfg",
+    ),
+    Service(
+        name="python",
+        agent="anything",
+        needs=("/usr/bin/python3",),
+        ends=("first",),
+        what="/run/python.pid",
+        port=8090,
+        parameters={
+            "binfile": "/usr/bin/python3",
+            "cmdline_options": "-m http.server 8090 --directory /run/empty",
+            "pidfile": "/run/python.pid",
+            **SILENT,
+        },
+        prepare="mkdir -p /run/empty",
+    ),
+    Service(
+        name="address",
+        agent="IPaddr2",
+        needs=("/usr/sbin/ip",),
+        parameters={"ip": "10.77.0.99", "cidr_netmask": "24"},
+        ends=("address",),
+        what="10.77.0.99",
+    ),
+    Service(
+        name="disk",
+        agent="Filesystem",
+        needs=("/usr/sbin/modprobe",),
+        ends=("mount",),
+        what="/run/tried",
+        prepare="mkdir -p /run/tried",
+        parameters={"device": "/srv", "directory": "/run/tried", "fstype": "none", "options": "bind"},
+    ),
+    Service(
+        name="unit",
+        standard="systemd",
+        agent="cache",
+        parameters={},
+        ends=("unit",),
+        what="/run/cache.pid",
+        port=6380,
+        needs=("/lib/systemd/systemd", "/usr/bin/dbus-monitor", "/usr/bin/redis-server"),
+        question=PING,
+        prepare=SYSTEMD,
+    ),
+)

@@ -1,4 +1,5 @@
-"""What a busy store of two nodes costs a takeover: the time from a power cut to the fencing order, with 100 changes a second and with none.
+"""What a busy store of two nodes costs a takeover: the time from a power cut to the fencing order, with
+100 changes a second and with none.
 """
 
 from __future__ import annotations
@@ -44,17 +45,33 @@ def busy_store(stack: Stack, repeat: int) -> list[Figure]:
     return [
         Figure(name="detection, idle store", unit="s", samples=idle, digits=3, method=method),
         Figure(name="detection, busy store", unit="s", samples=busy, digits=3, method=method),
-        Figure(name="changes in the busy store", unit="a second", samples=tuple(rate for _, rate in found[True]), digits=0,
-               method=f"{RATE} a second are asked for on each node; those that were done in the {SECONDS} s before the power cut"),
-        Figure(name="a busy store makes the detection longer by", unit="%", samples=(growth,), digits=1, method="from the two medians"),
-    ]  # fmt: skip
+        Figure(
+            name="changes in the busy store",
+            unit="a second",
+            samples=tuple(rate for _, rate in found[True]),
+            digits=0,
+            method=f"{RATE} a second are asked for on each node; those that were done in the {SECONDS} s before the power cut",
+        ),
+        Figure(
+            name="a busy store makes the detection longer by",
+            unit="%",
+            samples=(growth,),
+            digits=1,
+            method="from the two medians",
+        ),
+    ]
 
 
 def _detection(stack: Stack, lab: Laboratory, is_busy: bool) -> tuple[float, float]:
     """Seconds to the fencing order, and changes a second before the power cut."""
-    stack.until("the store works", lambda: all(lab.run(node, ["quorate", "store", "status"], check=False).returncode == 0 for node in TWO))
+    stack.until(
+        "the store works",
+        lambda: all(lab.run(node, ["quorate", "store", "status"], check=False).returncode == 0 for node in TWO),
+    )
     argv = [sys.executable, f"{ROOT}/bench/store_load.py", str(RATE)]
-    writers = [lab.popen(node, argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) for node in TWO if is_busy]
+    writers = [
+        lab.popen(node, argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) for node in TWO if is_busy
+    ]
     if not all(writer.stdout is not None and writer.stdout.readline() for writer in writers):
         raise StackError("a writer has ended")
     time.sleep(SECONDS + 1 + random.random())  # at any time between two heartbeats

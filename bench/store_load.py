@@ -27,10 +27,15 @@ def main(rate: int) -> None:
             key = b"bench/%s/%d" % (os.uname().nodename.encode(), count % 100)
             change = requests.Do(Transaction((), (Put(key, b"x" * 300),)))
             store.sendall(frames.frame(requests.encode(requests.StoreQuestion(count, change))))
-            while ready := select.select([store, sys.stdin], [], [], max(0.0, count / rate - (clock.now() - began) / SECOND))[0]:
+            while ready := select.select(
+                [store, sys.stdin], [], [], max(0.0, count / rate - (clock.now() - began) / SECOND)
+            )[0]:
                 if sys.stdin in ready:
                     return
-                if isinstance(requests.decode_answer(frames.receive(store, requests.FRAME_BYTES_MAX)).answer, requests.TransactionDone):
+                if isinstance(
+                    requests.decode_answer(frames.receive(store, requests.FRAME_BYTES_MAX)).answer,
+                    requests.TransactionDone,
+                ):
                     print(clock.now(), flush=True)
 
 

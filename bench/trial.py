@@ -49,9 +49,17 @@ class Trial:
     """Runs the disturbances of one round in one cluster. `logs` is the directory for the output of its scripts and nodes."""
 
     def __init__(
-        self, services: Sequence[Service], disturbances: Sequence[Disturbance], settings: Settings, logs: Path, *, has_events: bool
+        self,
+        services: Sequence[Service],
+        disturbances: Sequence[Disturbance],
+        settings: Settings,
+        logs: Path,
+        *,
+        has_events: bool,
     ) -> None:
-        self._disturbances = {service.name: each for service in services for each in disturbances if each.applies_to(service.name)}
+        self._disturbances = {
+            service.name: each for service in services for each in disturbances if each.applies_to(service.name)
+        }
         self._services = [service for service in services if service.name in self._disturbances]
         self._settings, self._logs, self._has_events = settings, logs, has_events
         self._stack = QuorateStack()
@@ -93,13 +101,13 @@ class Trial:
         self._start_scripts(lab, latest)
         if any(disturbance.fatal_to for disturbance in self._disturbances.values()):
             self._watch_until(lab, earliest - EARLY_S)
-            self._failed_early = {history.attrib["id"] for history in self._status(lab).iterfind(".//resource_history[@fail-count]")}
+            self._failed_early = {
+                history.attrib["id"] for history in self._status(lab).iterfind(".//resource_history[@fail-count]")
+            }
         self._watch_until(lab, latest)
         self._note("the next regular monitors are due")
         states = self._end_states(lab, is_settled=self._settle(lab))
         return {name: self._script_problem(name, earliest) or state for name, state in states.items()}
-
-    # ---- before the disturbance ---------------------------------------------------------------------------------------------------
 
     def _start_services(self, lab: Laboratory) -> None:
         self._stack.all_online(lab)
@@ -121,7 +129,8 @@ class Trial:
         operations = [("monitor", f"{interval_s}s", "60s"), ("start", "0s", "120s"), ("stop", "0s", "60s")]
         resources = [
             primitive(service.name, f"{service.standard}:{service.agent}", service.parameters, operations).replace(
-                f'-monitor-{interval_s}s"', '-monitor"'  # with the same id, the second configuration changes the operation
+                f'-monitor-{interval_s}s"',
+                '-monitor"',  # with the same id, the second configuration changes the operation
             )
             for service in self._services
         ]
@@ -130,14 +139,25 @@ class Trial:
             defaults["migration-threshold"] = str(self._settings.threshold)
         if not self._has_events:
             defaults["monitor-on-event"] = "false"
-        homes = [f'<rsc_location id="{name}-home" rsc="{name}" node="{ACTIVE}" score="50"/>' for name in self._disturbances]
-        self._stack.configure(lab, ACTIVE, Configuration(
-            properties={"stonith-action": "off"}, resources=(power(TWO), *resources), constraints=tuple(homes), defaults=defaults
-        ))  # fmt: skip
+        homes = [
+            f'<rsc_location id="{name}-home" rsc="{name}" node="{ACTIVE}" score="50"/>' for name in self._disturbances
+        ]
+        self._stack.configure(
+            lab,
+            ACTIVE,
+            Configuration(
+                properties={"stonith-action": "off"},
+                resources=(power(TWO), *resources),
+                constraints=tuple(homes),
+                defaults=defaults,
+            ),
+        )
 
         def is_monitored() -> bool:
             history = ElementTree.fromstring(lab.run(ACTIVE, ["cibadmin", "--query", "--scope", "status"]).stdout)
-            passed = {operation.get("id") for operation in history.iter("lrm_rsc_op") if operation.get("rc-code") == "0"}
+            passed = {
+                operation.get("id") for operation in history.iter("lrm_rsc_op") if operation.get("rc-code") == "0"
+            }
             if waiting := [name for name in self._disturbances if f"{name}_monitor_{interval_s * 1000}" not in passed]:
                 raise LaboratoryError(f"no good monitor of {' '.join(waiting)}")
             return True
@@ -151,9 +171,9 @@ class Trial:
         for name in self._disturbances:
             counts = [self._samples[node].instances[name] for node in TWO]
             if counts != [1, 0] or name not in answering:
-                raise LaboratoryError(f"before the disturbance, {name} has {counts} instances, and these answer: {sorted(answering)}")
-
-    # ---- the disturbance ----------------------------------------------------------------------------------------------------------
+                raise LaboratoryError(
+                    f"before the disturbance, {name} has {counts} instances, and these answer: {sorted(answering)}"
+                )
 
     def _script_name(self, service: str) -> str:
         return service if service in self._disturbances[service].scripts else WHOLE_NODE
@@ -165,7 +185,9 @@ class Trial:
             if (name := self._script_name(service)) not in self._scripts:
                 with open(self._logs / f"{name}.out", "wb") as output:
                     command = ["bash", "-c", f"{SHELL}FULL_S={full_s}; {disturbance.scripts[name]}"]
-                    self._scripts[name] = lab.popen(ACTIVE, command, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
+                    self._scripts[name] = lab.popen(
+                        ACTIVE, command, stdin=subprocess.DEVNULL, stdout=output, stderr=output
+                    )
 
     def _script_problem(self, service: str, monitors_due: float) -> NotTried | None:
         """With events, the cluster interferes with the script, so only its first half must work. With polling, all of it must work, and
@@ -180,8 +202,6 @@ class Trial:
         if (code := self._scripts[name].returncode) and not self._fenced():
             return NotTried(f"the script exited with {code}")
         return None
-
-    # ---- watching -----------------------------------------------------------------------------------------------------------------
 
     def _note(self, text: str) -> None:
         self._timeline.append(f"{time.strftime('%T')} {now() - self._began:6.1f} {text}\n")
@@ -200,14 +220,18 @@ class Trial:
             sample, former = sample_node(lab, node, self._services), self._samples.get(node)
             self._samples[node] = sample
             if former is None or former.instances != sample.instances:
-                self._note(f"{node} runs: {' '.join(name for name, count in sample.instances.items() for _ in range(count))}")
+                self._note(
+                    f"{node} runs: {' '.join(name for name, count in sample.instances.items() for _ in range(count))}"
+                )
             if sample != former or sample.runs_agent:
                 self._changed_at = sampled_at
         for name, script in self._scripts.items():
             if name not in self._script_ends and script.poll() is not None:
                 self._script_ends[name] = self._changed_at = sampled_at
                 self._note(f"the script for {name} exited with {script.returncode}")
-        twice = {name for name in self._disturbances if all(sample.instances[name] for sample in self._samples.values())}
+        twice = {
+            name for name in self._disturbances if all(sample.instances[name] for sample in self._samples.values())
+        }
         self._follow_status(lab, twice)
         for name, overlap in self._overlaps.items():
             overlap.add_sample(sampled_at, is_unreported=name in twice - self._reported)
@@ -222,7 +246,9 @@ class Trial:
         self._reported &= twice
         if twice and self._query is None and now() > self._answered_at + STATUS_S:
             with open(path, "wb") as output:
-                self._query = lab.popen(STANDBY, ["quorate", "status"], stdin=subprocess.DEVNULL, stdout=output, stderr=output)
+                self._query = lab.popen(
+                    STANDBY, ["quorate", "status"], stdin=subprocess.DEVNULL, stdout=output, stderr=output
+                )
 
     def _settle(self, lab: Laboratory) -> bool:
         """Wait until the scripts have ended and the cluster has been idle for a while. Return whether that happened in time."""
@@ -231,7 +257,9 @@ class Trial:
         while (checked_at := now()) < deadline:
             self._watch_until(lab, checked_at + SAMPLE_S)
             if len(self._script_ends) == len(self._scripts) and checked_at > self._changed_at + QUIET_S:
-                is_idle = lab.run(self._viewer(), ["crm_resource", "--wait", "--timeout", "2s"], check=False).returncode == 0
+                is_idle = (
+                    lab.run(self._viewer(), ["crm_resource", "--wait", "--timeout", "2s"], check=False).returncode == 0
+                )
                 self._sample(lab)
                 if is_idle and checked_at > self._changed_at:
                     return True
@@ -245,8 +273,6 @@ class Trial:
         (self._logs / "status.xml").write_text(xml)
         return ElementTree.fromstring(xml)
 
-    # ---- the end ------------------------------------------------------------------------------------------------------------------
-
     def _end_states(self, lab: Laboratory, *, is_settled: bool) -> dict[str, EndState]:
         answering = {node: served(lab, node, self._services) for node in TWO if self._samples[node].boot_id}
         status = self._status(lab)
@@ -257,7 +283,9 @@ class Trial:
                 instances={node: sample.instances[name] for node, sample in self._samples.items()},
                 serving=frozenset(node for node, names in answering.items() if name in names),
                 fenced=self._fenced(),
-                active=frozenset(node.attrib["name"] for node in status.iterfind(f"resources/resource[@id='{name}']/node")),
+                active=frozenset(
+                    node.attrib["name"] for node in status.iterfind(f"resources/resource[@id='{name}']/node")
+                ),
                 banned=banned_nodes(status, name),
                 is_blocked=status.find(f"resources/resource[@id='{name}'][@blocked='true']") is not None,
                 is_settled=is_settled,

@@ -62,11 +62,33 @@ def wheels(packages: Path, architecture: str) -> None:
     for version in PYTHONS:
         with tempfile.TemporaryDirectory() as place:
             subprocess.run(
-                [sys.executable, "-P", "-m", "uv", "pip", "install", "-q", "--python", sys.executable, "--python-version", version,
-                 "--python-platform", PLATFORMS[architecture], "--only-binary", ":all:", "--no-deps", "--link-mode", "copy",
-                 "--target", place, "-r", "requirements.lock"],
-                cwd=TOP, check=True,
-            )  # fmt: skip
+                [
+                    sys.executable,
+                    "-P",
+                    "-m",
+                    "uv",
+                    "pip",
+                    "install",
+                    "-q",
+                    "--python",
+                    sys.executable,
+                    "--python-version",
+                    version,
+                    "--python-platform",
+                    PLATFORMS[architecture],
+                    "--only-binary",
+                    ":all:",
+                    "--no-deps",
+                    "--link-mode",
+                    "copy",
+                    "--target",
+                    place,
+                    "-r",
+                    "requirements.lock",
+                ],
+                cwd=TOP,
+                check=True,
+            )
             for each in NOT_NEEDED:
                 shutil.rmtree(Path(place) / each, ignore_errors=True)
             lay_over(Path(place), packages)
@@ -75,10 +97,20 @@ def wheels(packages: Path, architecture: str) -> None:
 def lay_over(source: Path, target: Path) -> None:
     for file in sorted(source.rglob("*")):
         at = target / file.relative_to(source)
-        if file.is_dir() or file.name in (".lock", "INSTALLER", "REQUESTED", "RECORD", "WHEEL", "uv_cache.json", "direct_url.json"):
+        if file.is_dir() or file.name in (
+            ".lock",
+            "INSTALLER",
+            "REQUESTED",
+            "RECORD",
+            "WHEEL",
+            "uv_cache.json",
+            "direct_url.json",
+        ):
             continue  # the last ones say how and from where it was installed
         if at.exists() and at.read_bytes() != file.read_bytes():
-            raise SystemExit(f"{file.relative_to(source)}: is not the same for {' and '.join(PYTHONS)}; these need packages of their own")
+            raise SystemExit(
+                f"{file.relative_to(source)}: is not the same for {' and '.join(PYTHONS)}; these need packages of their own"
+            )
         at.parent.mkdir(parents=True, exist_ok=True)
         shutil.copyfile(file, at)
 
@@ -149,13 +181,19 @@ def programs(root: Path, architecture: str, again: str) -> list[Symlink]:
 
 
 def place(root: Path, found: list[Symlink]) -> None:
-    SetupWork(root=root).place([link for link in found if not link.is_contested and link.command not in OWN_COMMANDS[1:]], [])
+    SetupWork(root=root).place(
+        [link for link in found if not link.is_contested and link.command not in OWN_COMMANDS[1:]], []
+    )
 
 
 def contested(found: list[Symlink]) -> list[str]:
     """Files that quorate links when another package's go, and leaves when they come: the package manager tells of them."""
     watched = (SBIN, DAEMONS_OF_DEBIAN, DAEMONS_ELSEWHERE, AGENTS, UNITS_OF_PACKAGES[-1])
-    return [str(link.place) for link in found if link.is_contested and any(link.place.is_relative_to(each) for each in watched)]
+    return [
+        str(link.place)
+        for link in found
+        if link.is_contested and any(link.place.is_relative_to(each) for each in watched)
+    ]
 
 
 def arbiter(root: Path) -> None:
@@ -196,10 +234,14 @@ def release() -> tuple[str, str]:
     os.umask(0o022)
     os.environ.setdefault("SOURCE_DATE_EPOCH", output("git", "log", "-1", "--format=%ct"))
     made_at = int(os.environ["SOURCE_DATE_EPOCH"])
-    return output(sys.executable, "-P", "-m", "hatchling", "version"), time.strftime("%Y%m%d%H%M%S", time.gmtime(made_at))
+    return output(sys.executable, "-P", "-m", "hatchling", "version"), time.strftime(
+        "%Y%m%d%H%M%S", time.gmtime(made_at)
+    )
 
 
 def check(architecture: str) -> None:
     if architecture not in PLATFORMS:
         known = " and ".join(PLATFORMS)
-        raise SystemExit(f"There are no compiled packages for {architecture}, only for {known}: install with pip, then run `quorate setup`")
+        raise SystemExit(
+            f"There are no compiled packages for {architecture}, only for {known}: install with pip, then run `quorate setup`"
+        )

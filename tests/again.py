@@ -29,7 +29,11 @@ def place_of(name: str, config: pytest.Config) -> Path:
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
     places = {place_of(each, config) for each in failed(config)}
-    return None if any(each.is_relative_to(collection_path) or collection_path.is_relative_to(each) for each in places) else True
+    return (
+        None
+        if any(each.is_relative_to(collection_path) or collection_path.is_relative_to(each) for each in places)
+        else True
+    )
 
 
 @pytest.hookimpl(trylast=True)  # after pytest has put them into their order

@@ -28,9 +28,6 @@ VALIDATED = {"validate-with": "pacemaker-3.9", **VERSION}
 QUORATE = {"have-quorum": "1", "dc-uuid": "1"}
 
 
-# ---- names and values -----------------------------------------------------------------------------------------------
-
-
 def dashed(values: Mapping[str, object]) -> dict[str, object]:
     """Keyword arguments as Pacemaker spells the names: `target_role` is `target-role`."""
     return {name.replace("_", "-"): value for name, value in values.items()}
@@ -38,7 +35,10 @@ def dashed(values: Mapping[str, object]) -> dict[str, object]:
 
 def nvpairs(owner: str, values: Mapping[str, object]) -> str:
     """One `nvpair` for each name. A `#`, as in the name of a fail count, is a `.` in the id."""
-    return "".join(f'<nvpair id="{owner}-{name.replace("#", ".")}" name="{name}" value="{value}"/>' for name, value in values.items())
+    return "".join(
+        f'<nvpair id="{owner}-{name.replace("#", ".")}" name="{name}" value="{value}"/>'
+        for name, value in values.items()
+    )
 
 
 def attribute_set(tag: str, id: str, values: Mapping[str, object]) -> str:
@@ -53,9 +53,6 @@ def meta(owner: str, /, **values: object) -> str:
 def parameters(owner: str, /, **values: object) -> str:
     """Instance attributes. Their names keep their underscores, as those of agents do."""
     return f'<instance_attributes id="{owner}-parameters">{nvpairs(owner, values)}</instance_attributes>'
-
-
-# ---- resources ------------------------------------------------------------------------------------------------------
 
 
 def op(resource: str, name: str = "monitor", interval: str = "10s", **attributes: object) -> str:
@@ -87,19 +84,33 @@ def clone(id: str, inside: str, **values: object) -> str:
     return f'<clone id="{id}">{meta(id, **values)}{inside}</clone>'
 
 
-# ---- the status -----------------------------------------------------------------------------------------------------
-
-
 def lrm_rsc_op(
-    resource: str, task: str = "start", rc: int = 0, *, interval_ms: int = 0, status: int = 0, target: int = 0, call: int = 5,
-    action: int = 1, at: int = NOW - 60, **attributes: object,
-) -> str:  # fmt: skip
+    resource: str,
+    task: str = "start",
+    rc: int = 0,
+    *,
+    interval_ms: int = 0,
+    status: int = 0,
+    target: int = 0,
+    call: int = 5,
+    action: int = 1,
+    at: int = NOW - 60,
+    **attributes: object,
+) -> str:
     """The record of an operation that has run. `target` is the exit code that was expected, `action` its number in the transition."""
     name, key = f"{resource}_{task}_{interval_ms}", f"{action}:1:{target}:u"
     values = {
-        "id": name, "operation_key": name, "operation": task, "interval": interval_ms, "call-id": call, "rc-code": rc, "op-status": status,
-        "transition-key": key, "transition-magic": f"{status}:{rc};{key}", "last-rc-change": at,
-    }  # fmt: skip
+        "id": name,
+        "operation_key": name,
+        "operation": task,
+        "interval": interval_ms,
+        "call-id": call,
+        "rc-code": rc,
+        "op-status": status,
+        "transition-key": key,
+        "transition-magic": f"{status}:{rc};{key}",
+        "last-rc-change": at,
+    }
     return f"<lrm_rsc_op{_attributes(values | dashed(attributes))}/>"
 
 
@@ -111,11 +122,17 @@ def history(resource: str, *ran: tuple[str, int, int]) -> str:
     """The history of a resource on one node, from (task, interval in ms, exit code), oldest first. A probe is expected to find nothing."""
     records = (
         lrm_rsc_op(
-            resource, task, rc, interval_ms=interval_ms, target=7 if (task, interval_ms) == ("monitor", 0) else 0,
-            call=number, action=number, at=NOW - 100 + number,
+            resource,
+            task,
+            rc,
+            interval_ms=interval_ms,
+            target=7 if (task, interval_ms) == ("monitor", 0) else 0,
+            call=number,
+            action=number,
+            at=NOW - 100 + number,
         )
         for number, (task, interval_ms, rc) in enumerate(ran, 1)
-    )  # fmt: skip
+    )
     return lrm_resource(resource, "".join(records))
 
 
@@ -127,20 +144,25 @@ def node_state(node: int, inside: str = "", state: str = ONLINE) -> str:
     return f'<node_state id="{node}" uname="n{node}" {state}>{inside}</node_state>'
 
 
-# ---- whole documents ------------------------------------------------------------------------------------------------
-
-
 def cib_xml(
-    resources: str = "", constraints: str = "", *, options: Mapping[str, object] | str = "", nodes: int | str = 2, sections: str = "",
-    status: str = "", header: Mapping[str, object] = VALIDATED,
-) -> str:  # fmt: skip
+    resources: str = "",
+    constraints: str = "",
+    *,
+    options: Mapping[str, object] | str = "",
+    nodes: int | str = 2,
+    sections: str = "",
+    status: str = "",
+    header: Mapping[str, object] = VALIDATED,
+) -> str:
     """A CIB as text.
 
     `options`: the cluster options by name, or their `nvpair`s. `nodes`: how many, or their `node`s. `sections`: what follows the
     constraints, such as `rsc_defaults`. `header`: the attributes of the element `cib`.
     """
     pairs = options if isinstance(options, str) else nvpairs("o", options)
-    members = nodes if isinstance(nodes, str) else "".join(f'<node id="{i}" uname="n{i}"/>' for i in range(1, nodes + 1))
+    members = (
+        nodes if isinstance(nodes, str) else "".join(f'<node id="{i}" uname="n{i}"/>' for i in range(1, nodes + 1))
+    )
     return (
         f'<cib{_attributes(header)}><configuration><crm_config><cluster_property_set id="o">{pairs}</cluster_property_set></crm_config>'
         f"<nodes>{members}</nodes><resources>{resources}</resources><constraints>{constraints}</constraints>{sections}</configuration>"
@@ -154,19 +176,23 @@ def cib(resources: str = "", constraints: str = "", **more: Any) -> Cib:
 
 
 def live_cib(
-    resources: str, constraints: str = "", *, options: Mapping[str, str] | None = None, nodes: int = 3,
-    status: Mapping[int, str] | None = None, states: Mapping[int, str] | None = None,
-) -> etree._Element:  # fmt: skip
+    resources: str,
+    constraints: str = "",
+    *,
+    options: Mapping[str, str] | None = None,
+    nodes: int = 3,
+    status: Mapping[int, str] | None = None,
+    states: Mapping[int, str] | None = None,
+) -> etree._Element:
     """The input of the scheduler for a cluster that is up: it has quorum, n1 is DC, and fencing is off unless `options` say otherwise.
 
     `status`: the histories by node. `states`: the state of each node that is not ONLINE.
     """
-    known = "".join(node_state(i, lrm(i, (status or {}).get(i, "")), (states or {}).get(i, ONLINE)) for i in range(1, nodes + 1))
+    known = "".join(
+        node_state(i, lrm(i, (status or {}).get(i, "")), (states or {}).get(i, ONLINE)) for i in range(1, nodes + 1)
+    )
     chosen = {"fencing-enabled": "false", **(options or {})}
     return etree.fromstring(cib_xml(resources, constraints, options=chosen, nodes=nodes, status=known, header=QUORATE))
-
-
-# ---- quorate.toml ---------------------------------------------------------------------------------------------------
 
 
 def settings_toml(head: str = "", *, nodes: int = 2, network: str = "10.0.0") -> str:

@@ -17,11 +17,20 @@ from tests.long import is_long
 from tests.sharing import Sharing
 
 OF_THE_PRODUCT = (
-    "/etc/quorate", "/run/quorate", "/var/lib/pacemaker", "/var/lib/quorate", "/var/lib/quorate-arbiter", "/var/lib/quorate-witness",
-)  # fmt: skip
+    "/etc/quorate",
+    "/run/quorate",
+    "/var/lib/pacemaker",
+    "/var/lib/quorate",
+    "/var/lib/quorate-arbiter",
+    "/var/lib/quorate-witness",
+)
 SLOW = (hypothesis.HealthCheck.too_slow,)  # a busy machine is no fault of the test
-hypothesis.settings.register_profile("default", deadline=None, max_examples=50, print_blob=True, suppress_health_check=SLOW)
-hypothesis.settings.register_profile("fuzz", deadline=None, max_examples=5000, print_blob=True, suppress_health_check=SLOW)
+hypothesis.settings.register_profile(
+    "default", deadline=None, max_examples=50, print_blob=True, suppress_health_check=SLOW
+)
+hypothesis.settings.register_profile(
+    "fuzz", deadline=None, max_examples=5000, print_blob=True, suppress_health_check=SLOW
+)
 hypothesis.settings.load_profile("default")
 
 

@@ -35,7 +35,9 @@ def calls(call: Callable[[], object], name: str) -> int:
 
     def profile(frame: FrameType, event: str, argument: Any) -> None:
         nonlocal count
-        called = frame.f_code.co_name if event == "call" else getattr(argument, "__name__", "") if event == "c_call" else ""
+        called = (
+            frame.f_code.co_name if event == "call" else getattr(argument, "__name__", "") if event == "c_call" else ""
+        )
         count += called == name
 
     before = sys.getprofile()

@@ -29,14 +29,15 @@ from tests.unit.doctor import clusters
 from tests.unit.doctor.states import NOW, State
 from tests.unit.doctor.test_verdict import MATRIX
 
-_PRESENCES = {"online": "is up", "lost": "has vanished without a word, and nobody has confirmed that its power is off",
-              "down": "is powered off (confirmed)", "left": "was shut down cleanly by an administrator"}  # fmt: skip
+_PRESENCES = {
+    "online": "is up",
+    "lost": "has vanished without a word, and nobody has confirmed that its power is off",
+    "down": "is powered off (confirmed)",
+    "left": "was shut down cleanly by an administrator",
+}
 _KINDS = {"primitive": "service", "group": "group of services"}
 _IN_REST = ("Resource management is DISABLED", "The cluster will")  # how crm_mon itself tells it
 _MEANINGS = {"1": "error", "2": "wrong argument", "5": "not installed", "7": "not running"}
-
-
-# ---- what is true ---------------------------------------------------------------------------------------------------
 
 
 def truth(state: State, more: dict[str, object]) -> Iterator[str]:
@@ -54,7 +55,9 @@ def truth(state: State, more: dict[str, object]) -> Iterator[str]:
         yield f"default of all services {pair.get('name')}={pair.get('value')}"
     yield from _configured(root.find("configuration/resources"), "")
     for each in root.iterfind("configuration/constraints/*"):
-        yield "constraint: " + " ".join([each.tag.removeprefix("rsc_"), *(f"{name}={value}" for name, value in each.items())])
+        yield "constraint: " + " ".join(
+            [each.tag.removeprefix("rsc_"), *(f"{name}={value}" for name, value in each.items())]
+        )
     for each in root.iterfind("status/tickets/ticket_state"):
         yield f"ticket {each.get('id')}: granted={each.get('granted')}"
     for node in root.iterfind("status/node_state"):
@@ -88,7 +91,9 @@ def _configured(element: object, inside: str) -> Iterator[str]:
         if each.tag not in ("primitive", "group", "clone"):
             continue
         kind = "fence device" if each.get("class") == "stonith" else _KINDS.get(each.tag, each.tag)
-        options = "".join(f", {pair.get('name')}={pair.get('value')}" for pair in each.iterfind("meta_attributes/nvpair"))
+        options = "".join(
+            f", {pair.get('name')}={pair.get('value')}" for pair in each.iterfind("meta_attributes/nvpair")
+        )
         yield f"configured{inside}: {kind} {each.get('id')}{options}"
         yield from _configured(each, f" in {each.get('id')}")
 
@@ -101,9 +106,6 @@ def _operation(record: object) -> str:
     rc = get("rc-code")
     ended = {"0": "worked", "8": "worked (is promoted)"}.get(rc) or f"failed with {rc} ({_MEANINGS.get(rc, '')})"
     return f"{get('operation')} {ended} at {at}"
-
-
-# ---- what is told ---------------------------------------------------------------------------------------------------
 
 
 def told(found: StatusReply) -> Iterator[tuple[str, str]]:
@@ -121,8 +123,11 @@ def told(found: StatusReply) -> Iterator[tuple[str, str]]:
 
 def _doctor(found: StatusReply, cib: Cib) -> str:
     """Its first two findings and its last line, on a machine where nothing else is wrong."""
-    silent = [MachineProblem(fatal=False, place=f"arbiter {each.name}", said="it does not answer", code="arbiter-faulty")
-              for each in found.arbiters if each.last == "silent"]  # fmt: skip
+    silent = [
+        MachineProblem(fatal=False, place=f"arbiter {each.name}", said="it does not answer", code="arbiter-faulty")
+        for each in found.arbiters
+        if each.last == "silent"
+    ]
     tried = {node.name: Tried(worked_at=NOW - 3600, device="power") for node in found.nodes}
     machine, settings = MachineFacts(problems=tuple(silent)), clusters.sized(len(found.nodes))
     facts = clusters.facts(settings, cib, now=NOW, tried=tried, machine=machine, running=Running(status=found))
@@ -135,7 +140,9 @@ def _doctor(found: StatusReply, cib: Cib) -> str:
 def _console(cluster: StandIn) -> str:
     page = html.document_fromstring(ask(application(cluster), "GET", "/").text)
     (verdict,) = page.xpath("//section[contains(@class, 'verdict')]")
-    below = verdict.xpath("following-sibling::section[@class='question']/* | following-sibling::p[contains(@class, 'note')]")
+    below = verdict.xpath(
+        "following-sibling::section[@class='question']/* | following-sibling::p[contains(@class, 'note')]"
+    )
     return "\n".join(line for each in (*verdict, *below) if (line := " ".join(" ".join(each.itertext()).split())))
 
 

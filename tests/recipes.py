@@ -38,7 +38,9 @@ def record(resource: str, rc: int = 0, name: str = "last_0") -> str:
 
 
 def history(resource: str, records: str, spec: str = 'class="ocf" provider="pacemaker" type="Dummy"') -> str:
-    return node_state(f'<lrm id="1"><lrm_resources><lrm_resource id="{resource}" {spec}>{records}</lrm_resource></lrm_resources></lrm>')
+    return node_state(
+        f'<lrm id="1"><lrm_resources><lrm_resource id="{resource}" {spec}>{records}</lrm_resource></lrm_resources></lrm>'
+    )
 
 
 def node_state(content: str, more: str = "") -> str:
@@ -57,7 +59,9 @@ def option(resource: str, name: str, kind: str = "meta_attributes") -> str:
 
 
 def standby(name: str = "standby") -> str:
-    pairs = f'<instance_attributes id="nodes-1"><nvpair id="nodes-1-new" name="{name}" value="on"/></instance_attributes>'
+    pairs = (
+        f'<instance_attributes id="nodes-1"><nvpair id="nodes-1-new" name="{name}" value="on"/></instance_attributes>'
+    )
     return f'<nodes><node id="1">{pairs}</node></nodes>'
 
 
@@ -89,10 +93,16 @@ HARM = {
     "an option changes": ("crm_config", options('<nvpair id="m" name="maintenance-mode" value="true"/>')),
     "nodes are in maintenance": ("nodes", standby("maintenance")),
     "an alert runs a program": ("alerts", '<alerts><alert id="a" path="/bin/true"/></alerts>'),
-    "a resource moves away": ("constraints", '<constraints><rsc_location id="l" rsc="db" node="n1" score="-10"/></constraints>'),
-    "the lists change": ("acls", f'<acls><acl_role id="{READER}"><acl_permission id="more" kind="write" xpath="/cib"/></acl_role></acls>'),
+    "a resource moves away": (
+        "constraints",
+        '<constraints><rsc_location id="l" rsc="db" node="n1" score="-10"/></constraints>',
+    ),
+    "the lists change": (
+        "acls",
+        f'<acls><acl_role id="{READER}"><acl_permission id="more" kind="write" xpath="/cib"/></acl_role></acls>',
+    ),
     "no resource is managed": ("rsc_defaults", defaults('<nvpair id="d1" name="is-managed" value="false"/>')),
-}  # fmt: skip
+}
 PROMISED = {
     "web is stopped": ("resources", option("web", "target-role")),
     "db is stopped": ("resources", option("db", "target-role")),

@@ -30,8 +30,6 @@ class Rig(ABC):
         self.timers: dict[str, int] = {}
         self.effects: list[Any] = []
 
-    # ---- what a subclass says ---------------------------------------------------------------------------------------
-
     @abstractmethod
     def handle(self, event: Any) -> Iterable[Any]:
         """Call the machine with one event at `now`, and return its effects."""
@@ -42,8 +40,6 @@ class Rig(ABC):
     def move_clock(self, now: int) -> None:
         """Set the clock. No timer fires."""
         self.now = now
-
-    # ---- driving ----------------------------------------------------------------------------------------------------
 
     def give(self, event: Any) -> list[Any]:
         """Give the machine one event. Return its effects, and those of the answers that `carry_out` gave at once."""
@@ -76,8 +72,6 @@ class Rig(ABC):
             effects += self.fire(name)
         self.move_clock(end)
         return effects
-
-    # ---- looking ----------------------------------------------------------------------------------------------------
 
     def all_of(self, kind: type[T]) -> list[T]:
         """All effects of this class so far."""

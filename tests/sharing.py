@@ -18,13 +18,22 @@ ON_COROSYNC = re.compile(r"\[(?:.*-)?corosync(?:-.*)?\]$")
 # A minute or more for one process, the longest first. The others follow by their number of tests.
 LONG = (
     "tests/cluster/test_nemesis.py",
-    "tests/cluster/test_lock_documented.py", "tests/cluster/test_operations.py", "tests/cluster/test_quorum_disk.py",
+    "tests/cluster/test_lock_documented.py",
+    "tests/cluster/test_operations.py",
+    "tests/cluster/test_quorum_disk.py",
     "tests/cluster/test_promises.py",
-    "tests/contract/test_alerts.py", "tests/cluster/test_reload.py", "tests/cluster/test_two_nodes.py",
-    "tests/cluster/test_people.py", "tests/cluster/test_started_alone.py", "tests/cluster/test_lock_service.py",
-    "tests/cluster/test_galera.py", "tests/cluster/test_membership.py", "tests/cluster/test_upgrade.py",
-    "tests/conformance/test_scheduler_corpus.py", "tests/simulation/test_group.py",
-)  # fmt: skip
+    "tests/contract/test_alerts.py",
+    "tests/cluster/test_reload.py",
+    "tests/cluster/test_two_nodes.py",
+    "tests/cluster/test_people.py",
+    "tests/cluster/test_started_alone.py",
+    "tests/cluster/test_lock_service.py",
+    "tests/cluster/test_galera.py",
+    "tests/cluster/test_membership.py",
+    "tests/cluster/test_upgrade.py",
+    "tests/conformance/test_scheduler_corpus.py",
+    "tests/simulation/test_group.py",
+)
 
 
 def together(nodeid: str) -> str:

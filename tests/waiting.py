@@ -26,7 +26,9 @@ def until(ready: Callable[[], T], explain: Callable[[], object] | object = "", *
     deadline = clock.now() + int(PATIENCE_SECONDS * 1e9)
     while not (answer := ready()):
         if clock.now() > deadline:
-            raise AssertionError(f"not so after {PATIENCE_SECONDS:.0f} s: {explain() if callable(explain) else explain}")
+            raise AssertionError(
+                f"not so after {PATIENCE_SECONDS:.0f} s: {explain() if callable(explain) else explain}"
+            )
         time.sleep(pause)
     return answer
 
@@ -36,7 +38,9 @@ async def come(ready: Callable[[], T], explain: Callable[[], object] | object = 
     deadline = clock.now() + int(PATIENCE_SECONDS * 1e9)
     while not (answer := ready()):
         if clock.now() > deadline:
-            raise AssertionError(f"not so after {PATIENCE_SECONDS:.0f} s: {explain() if callable(explain) else explain}")
+            raise AssertionError(
+                f"not so after {PATIENCE_SECONDS:.0f} s: {explain() if callable(explain) else explain}"
+            )
         await asyncio.sleep(pause)
     return answer
 

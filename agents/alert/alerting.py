@@ -34,7 +34,7 @@ def begin(usage):
         end(USAGE, "there is no CRM_alert_kind: this is an alert agent, to be run by the cluster")
     if os.environ["CRM_alert_kind"] == "resource" and os.environ.get("CRM_alert_desc") == "Cancelled":
         end(OK)  # a monitor that is not needed any more
-    return {name[len("CRM_alert_"):]: value for name, value in os.environ.items() if name.startswith("CRM_alert_")}
+    return {name[len("CRM_alert_") :]: value for name, value in os.environ.items() if name.startswith("CRM_alert_")}
 
 
 def give_up_in_time():
@@ -125,7 +125,9 @@ def _summary(event):
         interval = event.get("interval", "0")
         every = "" if interval in ("", "0") else f" (every {interval} ms)"
         reason = os.environ.get("QUORATE_alert_reason", "") if is_bad(event) else ""
-        return f"{event.get('task', '')}{every} of {event.get('rsc', '')} on {node}: {desc}" + (f" ({reason})" if reason else "")
+        return f"{event.get('task', '')}{every} of {event.get('rsc', '')} on {node}: {desc}" + (
+            f" ({reason})" if reason else ""
+        )
     if kind == "attribute":
         return f"Attribute {event.get('attribute_name', '')} of {node} is {event.get('attribute_value', '')!r}"
     return desc or f"{kind} {event.get('task', '')} {node}".strip()
@@ -149,11 +151,14 @@ def text(event):
             lines.append(f"{name}: {one_line(event[name])}")
     for name in ("QUORATE_alert_cluster", "QUORATE_alert_reporter", "QUORATE_alert_id"):
         if os.environ.get(name):
-            lines.append(f"{name[len('QUORATE_alert_'):]}: {os.environ[name]}")
+            lines.append(f"{name[len('QUORATE_alert_') :]}: {os.environ[name]}")
     return "\n".join(lines) + "\n"
 
 
 def identity(event):
     """The same for the same event, so that who gets it twice may know."""
     here = os.environ.get("QUORATE_alert_reporter", "") or os.uname().nodename
-    return os.environ.get("QUORATE_alert_id", "") or f"{here}:{event.get('timestamp_epoch', '')}:{event.get('node_sequence', '')}"
+    return (
+        os.environ.get("QUORATE_alert_id", "")
+        or f"{here}:{event.get('timestamp_epoch', '')}:{event.get('node_sequence', '')}"
+    )

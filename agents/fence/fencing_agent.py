@@ -22,7 +22,13 @@ _DONE = {"on": "Powered ON", "off": "Powered OFF", "reboot": "Rebooted"}
 _TRUE, _FALSE = ("1", "yes", "on", "true"), ("0", "no", "off", "false", "")
 _CLUSTERS_OWN = ("nodename", "nodeid", "crm_feature_set")  # what a cluster says to each agent
 _OF_ALL_AGENTS = (  # times that fence-agents has everywhere, for agents that have no use for them
-    "power_timeout", "shell_timeout", "login_timeout", "disable_timeout", "power_wait", "stonith_status_sleep", "retry_on",
+    "power_timeout",
+    "shell_timeout",
+    "login_timeout",
+    "disable_timeout",
+    "power_wait",
+    "stonith_status_sleep",
+    "retry_on",
 )
 
 
@@ -69,7 +75,9 @@ class Option:
 def _common(actions):
     return (
         Option("action", f"What to do: {', '.join(actions)}", default="reboot", required=True, short="o"),
-        Option("port", "The node, or its outlet, whose power is meant", required=True, short="n", long="plug", value="id"),
+        Option(
+            "port", "The node, or its outlet, whose power is meant", required=True, short="n", long="plug", value="id"
+        ),
     )
 
 
@@ -97,8 +105,6 @@ class Agent:
         self.options = (*_common(self.actions), *options, *(each for each in _GENERAL if each.name not in own))
         self._by_name = {name: option for option in self.options for name in (option.name, option.long)}
         self._by_short = {option.short: option for option in self.options if option.short}
-
-    # ---- the command line --------------------------------------------------------------------------------------------
 
     def from_words(self, words):
         """Options of a command line. Raises Misuse for whatever is not clear."""
@@ -170,8 +176,6 @@ class Agent:
             found["verbose_level"] = str(int(found.get("verbose_level") or 0) + 1)
         found[option.name] = value
 
-    # ---- standard input ----------------------------------------------------------------------------------------------
-
     def from_lines(self, lines):
         """Options of standard input; of two lines with the same name the later counts."""
         found, unknown = {}, []
@@ -196,8 +200,6 @@ class Agent:
         if unknown:
             self.say(f"passed over, since it is no option: {', '.join(unknown)}")
         return found
-
-    # ---- the call ----------------------------------------------------------------------------------------------------
 
     def run(self, act):
         """Read the call, do it by `act(action, given)`, and exit. `given` has a text for each option. `act` returns None, or the
@@ -254,7 +256,9 @@ class Agent:
         self._level = int(given["verbose_level"]) if given["verbose_level"].isdecimal() else int(verbose)
         if given["debug"]:
             try:
-                self._file = open(given["debug"], "a", encoding="utf-8", opener=lambda path, flags: os.open(path, flags, 0o640))
+                self._file = open(
+                    given["debug"], "a", encoding="utf-8", opener=lambda path, flags: os.open(path, flags, 0o640)
+                )
             except OSError as error:
                 raise Failure(f"debug={given['debug']} cannot be written: {error.strerror}") from None
 
@@ -278,8 +282,6 @@ class Agent:
             print(f"Success: {_DONE[action]}")
         return 0
 
-    # ---- what it says ------------------------------------------------------------------------------------------------
-
     _quiet, _level, _file = False, 0, None
 
     def say(self, text):
@@ -300,8 +302,14 @@ class Agent:
             print(time.strftime("%Y-%m-%d %H:%M:%S"), text, file=self._file, flush=True)
 
     def help(self):
-        lines = [f"{self.name}: {self.short}", "", f"Usage: {self.name} [options]", "",
-                 "Without options they are read as name=value lines from standard input.", ""]  # fmt: skip
+        lines = [
+            f"{self.name}: {self.short}",
+            "",
+            f"Usage: {self.name} [options]",
+            "",
+            "Without options they are read as name=value lines from standard input.",
+            "",
+        ]
         for option in self.options:
             default = f" (default {option.default})" if option.default else ""
             lines.append(f"  {option.usage:<34} {option.text}{default}")
@@ -309,8 +317,13 @@ class Agent:
 
     def metadata(self):
         """Valid by the schema of fence-agents (metadata.rng)."""
-        lines = ['<?xml version="1.0" ?>', f'<resource-agent name="{self.name}" shortdesc="{_escaped(self.short)}">',
-                 f"  <longdesc>{_escaped(self.long)}</longdesc>", "  <vendor-url></vendor-url>", "  <parameters>"]  # fmt: skip
+        lines = [
+            '<?xml version="1.0" ?>',
+            f'<resource-agent name="{self.name}" shortdesc="{_escaped(self.short)}">',
+            f"  <longdesc>{_escaped(self.long)}</longdesc>",
+            "  <vendor-url></vendor-url>",
+            "  <parameters>",
+        ]
         for option in self.options:
             default = f' default="{_escaped(option.default)}"' if option.default else ""
             choices = "".join(f'<option value="{_escaped(each)}"/>' for each in option.choices)
@@ -323,7 +336,9 @@ class Agent:
             ]
         lines += ["  </parameters>", "  <actions>"]
         for action in self.actions:
-            lines.append(f'    <action name="{action}"{" automatic=" + chr(34) + "0" + chr(34) if action == "on" else ""}/>')
+            lines.append(
+                f'    <action name="{action}"{" automatic=" + chr(34) + "0" + chr(34) if action == "on" else ""}/>'
+            )
         return "\n".join([*lines, "  </actions>", "</resource-agent>"]) + "\n"
 
 

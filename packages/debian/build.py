@@ -37,11 +37,17 @@ def pack(root: Path, package: str, fields: dict[str, str]) -> Path:
         (control / template.name).write_text(text)
         (control / template.name).chmod(0o755 if text.startswith("#!") else 0o644)
     content.stamp(root)
-    target = TOP / "dist" / f"{package}_{fields['VERSION']}_{'all' if package != 'quorate' else fields['ARCHITECTURE']}.deb"
+    target = (
+        TOP / "dist" / f"{package}_{fields['VERSION']}_{'all' if package != 'quorate' else fields['ARCHITECTURE']}.deb"
+    )
     target.parent.mkdir(exist_ok=True)
     for former in target.parent.glob(f"{package}_*.deb"):
         former.unlink()  # the documented commands install `quorate_*.deb`
-    subprocess.run(["dpkg-deb", "--root-owner-group", "-Zzstd", "--build", str(root), str(target)], check=True, stdout=subprocess.DEVNULL)
+    subprocess.run(
+        ["dpkg-deb", "--root-owner-group", "-Zzstd", "--build", str(root), str(target)],
+        check=True,
+        stdout=subprocess.DEVNULL,
+    )
     return target
 
 

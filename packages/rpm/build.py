@@ -23,7 +23,13 @@ ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 AGAIN = "dnf reinstall ./quorate-[0-9]*.rpm (on SUSE: zypper install --force --allow-unsigned-rpm ./quorate-[0-9]*.rpm)"
 STATE = "/var/lib/rpm-state/quorate"
 CHOSEN = PREFIX / "bin/python3"
-OWN = (PREFIX, Path("/usr/lib/ocf/resource.d/quorate"), Path("/usr/lib/firewalld"), Path("/etc/ufw"), Path("/usr/share/licenses"))
+OWN = (
+    PREFIX,
+    Path("/usr/lib/ocf/resource.d/quorate"),
+    Path("/usr/lib/firewalld"),
+    Path("/etc/ufw"),
+    Path("/usr/share/licenses"),
+)
 
 
 def quorate(root: Path, architecture: str, fields: dict[str, str]) -> str:
@@ -40,7 +46,9 @@ def quorate(root: Path, architecture: str, fields: dict[str, str]) -> str:
     documents(root, "quorate")
     described = (root / PREFIX.relative_to("/")).rglob("*.dist-info")
     bundled = sorted(each.stem.rsplit("-", 1) for each in described if not each.name.startswith("quorate-"))
-    return "\n".join(f"Provides: bundled(python3dist({name.lower().replace('_', '-')})) = {version}" for name, version in bundled)
+    return "\n".join(
+        f"Provides: bundled(python3dist({name.lower().replace('_', '-')})) = {version}" for name, version in bundled
+    )
 
 
 def arbiter(root: Path) -> None:
@@ -80,20 +88,30 @@ def names() -> dict[str, str]:
     """What the scripts and the spec file know before anything is built."""
     newest_first = [f"python{each}" for each in reversed(PYTHONS)]
     fields = {
-        "PREFIX": str(PREFIX), "STATE": STATE, "FIRST": PYTHONS[0], "LAST": PYTHONS[-1], "NEWEST_FIRST": " ".join(newest_first),
+        "PREFIX": str(PREFIX),
+        "STATE": STATE,
+        "FIRST": PYTHONS[0],
+        "LAST": PYTHONS[-1],
+        "NEWEST_FIRST": " ".join(newest_first),
         "PYTHONS": f"({' or '.join(f'/usr/bin/{each}' for each in newest_first)})",
-    }  # fmt: skip
+    }
     parts = {"CHOOSE": "choose-python", "WRITABLE": "writable-usr"}
     return {**fields, **{name: content.filled(HERE / file, fields).replace("%", "%%") for name, file in parts.items()}}
 
 
 def build(spec: Path, machine: str, work: Path) -> list[Path]:
     defined = {
-        "_topdir": work, "_rpmdir": work / "made", "_buildhost": "localhost", "use_source_date_epoch_as_buildtime": 1,
-        "clamp_mtime_to_source_date_epoch": 1, "_build_name_fmt": "%%{NAME}-%%{VERSION}-%%{RELEASE}.%%{ARCH}.rpm",
-    }  # fmt: skip
+        "_topdir": work,
+        "_rpmdir": work / "made",
+        "_buildhost": "localhost",
+        "use_source_date_epoch_as_buildtime": 1,
+        "clamp_mtime_to_source_date_epoch": 1,
+        "_build_name_fmt": "%%{NAME}-%%{VERSION}-%%{RELEASE}.%%{ARCH}.rpm",
+    }
     options = [word for name, value in defined.items() for word in ("--define", f"{name} {value}")]
-    done = subprocess.run(["rpmbuild", "-bb", "--target", machine, *options, str(spec)], capture_output=True, text=True, check=False)
+    done = subprocess.run(
+        ["rpmbuild", "-bb", "--target", machine, *options, str(spec)], capture_output=True, text=True, check=False
+    )
     if done.returncode:
         raise SystemExit(f"rpmbuild: {done.stderr.strip()}")
     (TOP / "dist").mkdir(exist_ok=True)

@@ -20,7 +20,13 @@ _LEFT_SECONDS = 3600  # a new content that is older was left by a process that w
 
 
 def write(
-    path: Path, data: bytes, mode: int, *, durable: bool = True, is_masked: bool = False, prepare: Callable[[int], None] | None = None
+    path: Path,
+    data: bytes,
+    mode: int,
+    *,
+    durable: bool = True,
+    is_masked: bool = False,
+    prepare: Callable[[int], None] | None = None,
 ) -> None:
     """Write a file as a whole, in place of the one that is there. `durable`: it also outlives a power cut from now on; not needed in /run,
     nor for what nobody decides by. `is_masked`: the umask takes from `mode`. `prepare` gets the descriptor of the new content before it
@@ -72,11 +78,15 @@ def sync_directory(path: Path) -> None:
 
 
 @contextlib.contextmanager
-def _beside(path: Path, data: bytes, mode: int, *, durable: bool, is_masked: bool, prepare: Callable[[int], None] | None) -> Iterator[Path]:
+def _beside(
+    path: Path, data: bytes, mode: int, *, durable: bool, is_masked: bool, prepare: Callable[[int], None] | None
+) -> Iterator[Path]:
     """The whole new content under a name of its own. After an error, also of who gives it its final name, it is taken away."""
     new = path.with_name(f"{_NEW}{path.name}.{threading.get_native_id()}")
     new.unlink(missing_ok=True)
-    descriptor = os.open(new, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC, mode if is_masked else mode & 0o600)
+    descriptor = os.open(
+        new, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC, mode if is_masked else mode & 0o600
+    )
     try:
         with open(descriptor, "wb") as file:
             file.write(data)

@@ -18,20 +18,52 @@ from quorate.host.console import carry_out
 # name -> (module, attribute, one line of help)
 SUBCOMMANDS: dict[str, tuple[str, str, str]] = {
     "run": ("quorate.host.supervisor.run", "run", "Run quorate on this node until it is told to stop."),
-    "remote": ("quorate.host.remote.daemon", "run", "Run services on this machine for a cluster of which it is no member."),
+    "remote": (
+        "quorate.host.remote.daemon",
+        "run",
+        "Run services on this machine for a cluster of which it is no member.",
+    ),
     "remote-key": ("quorate.host.commands.key", "remote_key_command", "Make the key file of a remote node."),
     "dot": ("quorate.tools.picture", "dot", "Draw the actions that the cluster would do now."),
-    "history": ("quorate.tools.history.command", "history", "Show who changed the configuration, and restore an old one."),
-    "explain": ("quorate.analysis.incidents.command", "explain", "Explain where a resource runs, or what happened in an incident."),
+    "history": (
+        "quorate.tools.history.command",
+        "history",
+        "Show who changed the configuration, and restore an old one.",
+    ),
+    "explain": (
+        "quorate.analysis.incidents.command",
+        "explain",
+        "Explain where a resource runs, or what happened in an incident.",
+    ),
     "stop": ("quorate.host.commands.stop", "stop", "Move the services of this node to other nodes, and stop it."),
-    "reload": ("quorate.host.commands.reload", "reload", "Change this node to the installed version while its services run."),
+    "reload": (
+        "quorate.host.commands.reload",
+        "reload",
+        "Change this node to the installed version while its services run.",
+    ),
     "leave": ("quorate.tools.changes.leave", "leave", "Remove this node from the cluster for good."),
-    "status": ("quorate.tools.overview", "status", "Show the members of the cluster, the quorum, and what this node may do."),
-    "usage": ("quorate.tools.usage", "usage", "Show what each service needs of memory and processors, and whether it fits elsewhere."),
+    "status": (
+        "quorate.tools.overview",
+        "status",
+        "Show the members of the cluster, the quorum, and what this node may do.",
+    ),
+    "usage": (
+        "quorate.tools.usage",
+        "usage",
+        "Show what each service needs of memory and processors, and whether it fits elsewhere.",
+    ),
     "links": ("quorate.tools.overview", "links", "Show the state of the heartbeat links to each other node."),
     "arbiters": ("quorate.host.commands.arbiters", "arbiters", "Show the answer of each arbiter."),
-    "console": ("quorate.console.access.command", "console", "Open the console in a browser, or end a user's sessions."),
-    "token": ("quorate.console.access.command", "token", "Create, list and revoke the tokens of programs for the console."),
+    "console": (
+        "quorate.console.access.command",
+        "console",
+        "Open the console in a browser, or end a user's sessions.",
+    ),
+    "token": (
+        "quorate.console.access.command",
+        "token",
+        "Create, list and revoke the tokens of programs for the console.",
+    ),
     "answer": ("quorate.host.alerts.command", "answer", "Answer an alert that asks for a decision."),
     "takeover": ("quorate.host.alerts.command", "takeover", "Start the takeover of a lost node now, or forbid it."),
     "alert": ("quorate.host.alerts.command", "alert", "Send a test alert, or another alert."),
@@ -39,33 +71,105 @@ SUBCOMMANDS: dict[str, tuple[str, str, str]] = {
     "key": ("quorate.host.commands.key", "key", "Show which key each node has, or read the key file again."),
     "init": ("quorate.tools.setup.init", "init", "Write the first quorate.toml of a cluster."),
     "invite": ("quorate.tools.enrolment.invite", "invite", "Give quorate.toml and the key to new nodes."),
-    "join": ("quorate.tools.enrolment.join", "join", "Get quorate.toml and the key from a node where `quorate invite` runs."),
-    "node": ("quorate.tools.changes.node", "node", "List, add, remove, rename or replace nodes while the cluster runs."),
-    "link": ("quorate.tools.changes.settings", "link", "List, add, change or remove heartbeat links while the cluster runs."),
-    "set": ("quorate.tools.changes.settings", "set_options", "Set token_ms, votes, or an option of [quorum] on all nodes."),
+    "join": (
+        "quorate.tools.enrolment.join",
+        "join",
+        "Get quorate.toml and the key from a node where `quorate invite` runs.",
+    ),
+    "node": (
+        "quorate.tools.changes.node",
+        "node",
+        "List, add, remove, rename or replace nodes while the cluster runs.",
+    ),
+    "link": (
+        "quorate.tools.changes.settings",
+        "link",
+        "List, add, change or remove heartbeat links while the cluster runs.",
+    ),
+    "set": (
+        "quorate.tools.changes.settings",
+        "set_options",
+        "Set token_ms, votes, or an option of [quorum] on all nodes.",
+    ),
     "arbiter": ("quorate.tools.changes.settings", "arbiter", "Add, change or remove arbiters while the cluster runs."),
     "engine": ("quorate.tools.changes.settings", "engine", "Change between quorate's own heartbeats and Corosync."),
-    "settings": ("quorate.tools.changes.settings", "settings", "Show the settings that the nodes share, and files that differ."),
-    "apply": ("quorate.tools.apply.command", "apply", "Make the cluster match one document with its settings, nodes and resources."),
-    "import": ("quorate.tools.migration.command", "import_", "Change a running cluster from Corosync and Pacemaker to quorate."),
-    "setup": ("quorate.tools.installation.command", "setup", "Install commands, agents and units (after pip, pipx or uv)."),
-    "confinement": ("quorate.tools.confinement.command", "confinement", "Show what SELinux or AppArmor confines, or switch that off."),
+    "settings": (
+        "quorate.tools.changes.settings",
+        "settings",
+        "Show the settings that the nodes share, and files that differ.",
+    ),
+    "apply": (
+        "quorate.tools.apply.command",
+        "apply",
+        "Make the cluster match one document with its settings, nodes and resources.",
+    ),
+    "import": (
+        "quorate.tools.migration.command",
+        "import_",
+        "Change a running cluster from Corosync and Pacemaker to quorate.",
+    ),
+    "setup": (
+        "quorate.tools.installation.command",
+        "setup",
+        "Install commands, agents and units (after pip, pipx or uv).",
+    ),
+    "confinement": (
+        "quorate.tools.confinement.command",
+        "confinement",
+        "Show what SELinux or AppArmor confines, or switch that off.",
+    ),
     "check": ("quorate.tools.setup.check", "check", "Check quorate.toml and whether this machine fits it."),
     "doctor": ("quorate.tools.doctor.command", "doctor", "Show what this cluster needs to be safe, and what to do."),
     "prove": ("quorate.analysis.proof.command", "command", "Play every single fault on this cluster's configuration."),
-    "drill": ("quorate.analysis.drill.command", "drill", "Find out whether another node could take over, or really try it."),
+    "drill": (
+        "quorate.analysis.drill.command",
+        "drill",
+        "Find out whether another node could take over, or really try it.",
+    ),
     "update": ("quorate.analysis.update.command", "update", "Install updates and reboot, one node after the other."),
-    "updater": ("quorate.host.update.service", "updater", "Do this node's part of `quorate update` (systemd starts this)."),
-    "detect": ("quorate.host.detector.command", "detect", "Check from outside whether a cluster is split into two parts."),
-    "storage": ("quorate.tools.storage.command", "storage", "Create, show, change and give back the RAID sets of two controllers."),
-    "claim": ("quorate.tools.store.claim", "claim", "Claim a name for this node, or run a command on one node at a time."),
-    "store": ("quorate.tools.store.administration", "store", "Show the store of two nodes, or open it after the loss of a disk."),
-    "fronts": ("quorate.host.volume_export.keeper", "fronts", "Serve the volumes that two controllers export (an agent starts this)."),
+    "updater": (
+        "quorate.host.update.service",
+        "updater",
+        "Do this node's part of `quorate update` (systemd starts this).",
+    ),
+    "detect": (
+        "quorate.host.detector.command",
+        "detect",
+        "Check from outside whether a cluster is split into two parts.",
+    ),
+    "storage": (
+        "quorate.tools.storage.command",
+        "storage",
+        "Create, show, change and give back the RAID sets of two controllers.",
+    ),
+    "claim": (
+        "quorate.tools.store.claim",
+        "claim",
+        "Claim a name for this node, or run a command on one node at a time.",
+    ),
+    "store": (
+        "quorate.tools.store.administration",
+        "store",
+        "Show the store of two nodes, or open it after the loss of a disk.",
+    ),
+    "fronts": (
+        "quorate.host.volume_export.keeper",
+        "fronts",
+        "Serve the volumes that two controllers export (an agent starts this).",
+    ),
     "disk": ("quorate.host.disk.command", "disk", "Create, show and check a quorum disk."),
     "demo": ("quorate.lab.command", "demo", "Show a takeover on this machine: start three nodes, kill the active one."),
     "lab": ("quorate.lab.command", "lab", "Run test clusters on this machine, to rehearse failures."),
-    "replay": ("quorate.analysis.replay.command", "replay", "Show what each node knew at a moment, from its recording."),
-    "what-if": ("quorate.analysis.whatif.command", "what_if", "Show what another setting would have changed in an incident."),
+    "replay": (
+        "quorate.analysis.replay.command",
+        "replay",
+        "Show what each node knew at a moment, from its recording.",
+    ),
+    "what-if": (
+        "quorate.analysis.whatif.command",
+        "what_if",
+        "Show what another setting would have changed in an incident.",
+    ),
     "simulate": (
         "quorate.analysis.command",
         "simulate",
@@ -105,7 +209,9 @@ def quorate() -> None:
 def main(arguments: Sequence[str] | None = None) -> NoReturn:
     """Entry point of the console script."""
     words = sys.argv[1:] if arguments is None else arguments
-    carry_out(quorate, arguments, keeps_umask="claim" in words[:1])  # it creates no file, and its command inherits the umask
+    carry_out(
+        quorate, arguments, keeps_umask="claim" in words[:1]
+    )  # it creates no file, and its command inherits the umask
 
 
 if __name__ == "__main__":

@@ -12,7 +12,11 @@ import os
 import stat
 from pathlib import Path
 
-_NO_RIGHTS = (errno.EPERM, errno.EROFS, errno.ENOTSUP)  # of a file system that knows no owners, or is mounted to be read
+_NO_RIGHTS = (
+    errno.EPERM,
+    errno.EROFS,
+    errno.ENOTSUP,
+)  # of a file system that knows no owners, or is mounted to be read
 
 
 def make(path: Path, mode: int) -> None:

@@ -189,8 +189,6 @@ class Group:
     ) -> None:
         await self.leave()
 
-    # ---- the connection -----------------------------------------------------------------------------------------
-
     async def _begin(self, path: Path) -> None:
         try:
             reader, self._writer = await asyncio.open_unix_connection(str(path))

@@ -18,11 +18,15 @@ class FormerNames(MetaPathFinder, Loader):
         self._moved = moved
 
     def _present(self, name: str) -> str | None:
-        return next((new + name[len(old) :] for old, new in self._moved.items() if f"{name}.".startswith(f"{old}.")), None)
+        return next(
+            (new + name[len(old) :] for old, new in self._moved.items() if f"{name}.".startswith(f"{old}.")), None
+        )
 
     def find_spec(self, fullname: str, path: object = None, target: object = None) -> ModuleSpec | None:
         present = self._present(fullname)
-        return ModuleSpec(fullname, self, loader_state=present) if present and importlib.util.find_spec(present) else None
+        return (
+            ModuleSpec(fullname, self, loader_state=present) if present and importlib.util.find_spec(present) else None
+        )
 
     def exec_module(self, module: ModuleType) -> None:
         assert module.__spec__ is not None

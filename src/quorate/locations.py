@@ -36,7 +36,9 @@ def prefixes() -> tuple[Path, ...]:
     from pathlib import Path
 
     here = Path(__file__)
-    above = (each.parents[min(4, len(each.parents) - 1)] for each in (here.resolve(), here))  # a folder on the way may be a link
+    above = (
+        each.parents[min(4, len(each.parents) - 1)] for each in (here.resolve(), here)
+    )  # a folder on the way may be a link
     return tuple(dict.fromkeys((Path(sys.prefix), *above)))
 
 

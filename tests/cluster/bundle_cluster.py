@@ -29,12 +29,14 @@ primitive power stonith:fence_laboratory params pcmk_host_list="n1 n2 far"
 """
 _OF_PODMAN = {  # a node has no systemd, and its /var/lib is an overlay already
     "/etc/containers/containers.conf": (
-        '[containers]\ncgroups = "disabled"\ndefault_ulimits = []\n[engine]\ncgroup_manager = "cgroupfs"\nevents_logger = "file"\n', 0o644,
+        '[containers]\ncgroups = "disabled"\ndefault_ulimits = []\n[engine]\ncgroup_manager = "cgroupfs"\nevents_logger = "file"\n',
+        0o644,
     ),
     "/etc/containers/storage.conf": (
-        '[storage]\ndriver = "overlay"\nrunroot = "/run/containers/storage"\ngraphroot = "/var/log/containers"\n', 0o644,
+        '[storage]\ndriver = "overlay"\nrunroot = "/run/containers/storage"\ngraphroot = "/var/log/containers"\n',
+        0o644,
     ),
-}  # fmt: skip
+}
 
 
 class BundleCluster:
@@ -45,7 +47,9 @@ class BundleCluster:
         if problem := self.stack.missing():
             pytest.skip(problem)
         stand_in = f'#!/bin/sh\nexec {shlex.join(python.file(podman.__file__))} "$@"\n'
-        plan = self.stack.plan(MEMBERS, two_node=True, observe=[FLOATING], files=_OF_PODMAN if ARCHIVE else {STAND_IN: (stand_in, 0o755)})
+        plan = self.stack.plan(
+            MEMBERS, two_node=True, observe=[FLOATING], files=_OF_PODMAN if ARCHIVE else {STAND_IN: (stand_in, 0o755)}
+        )
         if ARCHIVE:
             plan = dataclasses.replace(plan, keep_paths=(*plan.keep_paths, os.path.dirname(ARCHIVE)))
         else:
@@ -90,8 +94,12 @@ class BundleCluster:
     def story(self) -> str:
         told = []
         for node in filter(self.lab.is_on, self.lab.plan.nodes):
-            inside = self.lab.run(node, ["sh", "-c", "tail -n 20 /var/log/quorate/bundles/*/*.log /run/containers/*.log"], check=False)
-            told.append(f"--- {node}\n" + "\n".join(self.stack.logs(self.lab, node).splitlines()[-70:]) + f"\n{inside.stdout}")
+            inside = self.lab.run(
+                node, ["sh", "-c", "tail -n 20 /var/log/quorate/bundles/*/*.log /run/containers/*.log"], check=False
+            )
+            told.append(
+                f"--- {node}\n" + "\n".join(self.stack.logs(self.lab, node).splitlines()[-70:]) + f"\n{inside.stdout}"
+            )
         return "\n".join(told)
 
 

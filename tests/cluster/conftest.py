@@ -15,7 +15,9 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
 
 
 def pytest_sessionfinish(session: pytest.Session) -> None:
-    output = getattr(session.config, "workeroutput", None)  # of a worker of pytest-xdist: it goes to the one that reports
+    output = getattr(
+        session.config, "workeroutput", None
+    )  # of a worker of pytest-xdist: it goes to the one that reports
     if output is not None:
         output["outages"] = measured()
 

@@ -40,7 +40,9 @@ class Daily:
         plan = self.stack.plan(nodes, observe=[FLOATING], two_node=len(nodes) == 2)
         if len(nodes) == 2:  # with the defaults of two nodes
             text, mode = plan.files[SETTINGS]
-            plan = dataclasses.replace(plan, files={**plan.files, SETTINGS: (text.replace("wait_for_all = false\n", ""), mode)})
+            plan = dataclasses.replace(
+                plan, files={**plan.files, SETTINGS: (text.replace("wait_for_all = false\n", ""), mode)}
+            )
         self.lab = Laboratory(plan)
         self.viewer = nodes[0]
         self.began = 0
@@ -65,8 +67,6 @@ class Daily:
         self.crm("-F", "-w", "configure", "load", "replace", "-", stdin=BASE + text)
         self.began = boottime_ns()
 
-    # ---- what an administrator types ------------------------------------------------------------------------------
-
     def run(self, *argv: str, node: str = "", stdin: str | None = None) -> str:
         return self.lab.run(node or self.viewer, argv, input=stdin, timeout=PATIENCE).stdout
 
@@ -81,8 +81,6 @@ class Daily:
     def start(self, node: str) -> None:
         command = f"exec {BIN}/quorate run --config /etc/quorate/quorate.toml >>/var/log/boot-0.log 2>&1"
         self.lab.run(node, ["sh", "-c", f"setsid sh -c '{command}' </dev/null >/dev/null 2>&1 &"])
-
-    # ---- what is so -----------------------------------------------------------------------------------------------
 
     def until(self, what: str, ask: object, timeout: float = PATIENCE) -> None:
         assert callable(ask)

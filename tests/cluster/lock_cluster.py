@@ -67,15 +67,22 @@ class LockCluster:
     "sqlite", or "etcd", which then runs beside it. `longest_ms`: the longest lease that it grants. `runs`: what is waited for."""
 
     def __init__(
-        self, configuration: Configuration, arbiters: str = "", store: str = "sqlite", *, longest_ms: int = LEASE_MS,
-        runs: Sequence[str] = WEB, switch_delay_s: float = 0.0, boot_s: float = 0.0,
-    ) -> None:  # fmt: skip
+        self,
+        configuration: Configuration,
+        arbiters: str = "",
+        store: str = "sqlite",
+        *,
+        longest_ms: int = LEASE_MS,
+        runs: Sequence[str] = WEB,
+        switch_delay_s: float = 0.0,
+        boot_s: float = 0.0,
+    ) -> None:
         self.stack = QuorateStack()
         if problem := self.stack.missing():
             pytest.skip(problem)
         plan = self.stack.plan(
             NODES, two_node=not arbiters, heartbeat_networks=("net1",), observe=[FLOATING], files=web_server_files()
-        )  # fmt: skip
+        )
         plan = dataclasses.replace(plan, nodes=(*NODES, ARBITER))
         text, mode = plan.files["/etc/quorate/quorate.toml"]
         shared, own = service_files(plan.address(ARBITER), store, longest_ms)
@@ -93,9 +100,14 @@ class LockCluster:
         environment = {**plan.environment, "SSL_CERT_FILE": CERTIFICATE}  # the system trusts who signed it
         self.lab = Laboratory(
             dataclasses.replace(
-                plan, files=files, node_files=own, boot=(("sh", "-c", start),), environment=environment,
-                switch_delay_s=switch_delay_s, boot_s=boot_s,
-            )  # fmt: skip
+                plan,
+                files=files,
+                node_files=own,
+                boot=(("sh", "-c", start),),
+                environment=environment,
+                switch_delay_s=switch_delay_s,
+                boot_s=boot_s,
+            )
         )
         try:
             self.lab.power_on()
@@ -163,9 +175,12 @@ def explained(cluster: LockCluster) -> Iterator[None]:
 def with_agent(place: str) -> Configuration:
     """A group that begins with the lock; no fencing at all, and no arbiter of the cluster's own."""
     fields = {
-        "url": f"https://{place}:{PORT}", "lock": "web", "ca_file": CERTIFICATE, "on_loss": "reboot",
+        "url": f"https://{place}:{PORT}",
+        "lock": "web",
+        "ca_file": CERTIFICATE,
+        "on_loss": "reboot",
         **{name: str(value) for name, value in TIMES.items()},
-    }  # fmt: skip
+    }
     lock = primitive(
         "lock", "ocf:quorate:lock", fields, [("monitor", "500ms", "5s"), ("start", "0s", "30s"), ("stop", "0s", "15s")]
     )

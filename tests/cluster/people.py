@@ -104,5 +104,8 @@ def accounts() -> dict[str, tuple[str, int]]:
         users += f"{name}:x:{uid}:{uid}::/:/bin/sh\n"
         groups.append(f"{name}:x:{uid}:")
     members = ",".join(MEMBERS)
-    groups = [f"{line}{'' if line.endswith(':') else ','}{members}" if line.startswith(f"{GROUP}:") else line for line in groups]
+    groups = [
+        f"{line}{'' if line.endswith(':') else ','}{members}" if line.startswith(f"{GROUP}:") else line
+        for line in groups
+    ]
     return {"/etc/passwd": (users, 0o644), "/etc/group": ("\n".join(groups) + "\n", 0o644)}

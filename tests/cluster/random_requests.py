@@ -32,18 +32,57 @@ KEPT_MAX = 20  # connections that are left open with half a request
 
 NODES = ("n1", "n2", "n3", "n9")
 RESOURCES = ("web", "db", "none")
-OPTIONS = ("batch-limit", "enable-acl", "stonith-enabled", "maintenance-mode", "stop-all-resources", "passwd", "target-role", "colour")
+OPTIONS = (
+    "batch-limit",
+    "enable-acl",
+    "stonith-enabled",
+    "maintenance-mode",
+    "stop-all-resources",
+    "passwd",
+    "target-role",
+    "colour",
+)
 SEARCHES = (
-    "/cib", "//nvpair", "//nvpair[@name='passwd']", "//primitive[@id='web']", "//acl_role", "//lrm_resource[@id='web']", "//*[", "//@id",
-    "//*[count(.//*[count(//*)>1])>1]", "//*[contains(string(//*[.=//*]),'a')]//*[count(//*//*)>3]", "//nvpair | " * 50 + "//nvpair",
-)  # fmt: skip
+    "/cib",
+    "//nvpair",
+    "//nvpair[@name='passwd']",
+    "//primitive[@id='web']",
+    "//acl_role",
+    "//lrm_resource[@id='web']",
+    "//*[",
+    "//@id",
+    "//*[count(.//*[count(//*)>1])>1]",
+    "//*[contains(string(//*[.=//*]),'a')]//*[count(//*//*)>3]",
+    "//nvpair | " * 50 + "//nvpair",
+)
 PATTERNS = ("(a+)+$", "(a|a)*b", "((a{1,99}){1,99}){1,99}", "(x+x+)+y", "[", "fail-count-.*", ".*", r"(.)\1")
 ODD = ("", " ", "\0", "\x07", "\ufffe", "\udcff", "a" * 100_000, "é" * 300, "-1", "'\"<&>", "a/b", "%s %d", "$x `y`")
 AGENTS = (
-    "ocf:heartbeat:Dummy", "ocf:x:x", "stonith:fence_laboratory", "stonith:true", "stonith:../bin/true", "stonith:../../usr/bin/touch",
-    "ocf:../../../../bin:true", "ocf:heartbeat:../../../../../bin/true", "lsb:../../bin/true", "systemd:../x", "service:/bin/true", "ocf::",
-)  # fmt: skip
-SECTIONS = ("crm_config", "nodes", "resources", "constraints", "acls", "alerts", "status", "configuration", "all", "none")
+    "ocf:heartbeat:Dummy",
+    "ocf:x:x",
+    "stonith:fence_laboratory",
+    "stonith:true",
+    "stonith:../bin/true",
+    "stonith:../../usr/bin/touch",
+    "ocf:../../../../bin:true",
+    "ocf:heartbeat:../../../../../bin/true",
+    "lsb:../../bin/true",
+    "systemd:../x",
+    "service:/bin/true",
+    "ocf::",
+)
+SECTIONS = (
+    "crm_config",
+    "nodes",
+    "resources",
+    "constraints",
+    "acls",
+    "alerts",
+    "status",
+    "configuration",
+    "all",
+    "none",
+)
 DOCUMENTS = (
     '<crm_config><cluster_property_set id="o"><nvpair id="o-{0}" name="{1}" value="{2}"/></cluster_property_set></crm_config>',
     '<nvpair id="o-{0}" name="{1}" value="{2}"/>',
@@ -56,24 +95,65 @@ DOCUMENTS = (
     '<node_state id="1" uname="{5}" in_ccm="false" crmd="offline"/>',
     '<diff format="2"><change operation="delete" path="/cib/configuration/{6}"/></diff>',
     '<diff format="2"><change operation="modify" path="//*[count(//*)>1]"/></diff>',
-    '<!DOCTYPE x [<!ENTITY a "b">]><x>&a;</x>', "<a>" * 5_000, "<", "",
-)  # fmt: skip
+    '<!DOCTYPE x [<!ENTITY a "b">]><x>&a;</x>',
+    "<a>" * 5_000,
+    "<",
+    "",
+)
 COMMANDS = (
-    "crm_mon -1", "crm_mon -1rfA --output-as=xml", "crm status", "crm configure show", "crm_resource -L", "crm_resource -r {3} --locate",
-    "crm_resource -r {3} --cleanup", "crm_resource --refresh", "crm_resource -r {3} -m -p target-role -v {4}", "crm resource stop {3}",
-    "crm_resource -r {3} --ban", "crm_resource -r {3} --fail -N {5}", "crm_resource --wait --timeout 1", "cibadmin --query",
-    "cibadmin --query --xpath {7}", "cibadmin --delete --xpath {7}", "cibadmin --delete-all --xpath {7}", "cibadmin --erase --force",
-    "cibadmin --modify --allow-create --xml-text {8}", "cibadmin --replace --force --xml-text {8}", "cibadmin --upgrade --force",
-    "cibadmin --query --user root", "crm_attribute -n {1} -v {2}", "crm_attribute -n {1} --query", "crm_attribute -N {5} -n {1} -v {2}",
-    "crm_attribute --pattern {9} -t status --delete", "attrd_updater -n {1} -U {2}", "attrd_updater -n {1} -Q -A",
-    "crm_standby -v on -N {5}", "stonith_admin --list-registered", "stonith_admin --confirm {5}",
-    "stonith_admin --history {5}", "crm_node --list",
-    "crm_node --force --remove {5}", "crm_failcount -D -r {3} -N {5}", "crm_simulate -sL", "crm_verify -L -V", "crm_diff -o {0} -n {1}",
-    "crm configure property {1}={2}", "crm configure delete {3}", "crm_ticket --info", "crm_shadow --create {0} --batch", "crmadmin -D",
+    "crm_mon -1",
+    "crm_mon -1rfA --output-as=xml",
+    "crm status",
+    "crm configure show",
+    "crm_resource -L",
+    "crm_resource -r {3} --locate",
+    "crm_resource -r {3} --cleanup",
+    "crm_resource --refresh",
+    "crm_resource -r {3} -m -p target-role -v {4}",
+    "crm resource stop {3}",
+    "crm_resource -r {3} --ban",
+    "crm_resource -r {3} --fail -N {5}",
+    "crm_resource --wait --timeout 1",
+    "cibadmin --query",
+    "cibadmin --query --xpath {7}",
+    "cibadmin --delete --xpath {7}",
+    "cibadmin --delete-all --xpath {7}",
+    "cibadmin --erase --force",
+    "cibadmin --modify --allow-create --xml-text {8}",
+    "cibadmin --replace --force --xml-text {8}",
+    "cibadmin --upgrade --force",
+    "cibadmin --query --user root",
+    "crm_attribute -n {1} -v {2}",
+    "crm_attribute -n {1} --query",
+    "crm_attribute -N {5} -n {1} -v {2}",
+    "crm_attribute --pattern {9} -t status --delete",
+    "attrd_updater -n {1} -U {2}",
+    "attrd_updater -n {1} -Q -A",
+    "crm_standby -v on -N {5}",
+    "stonith_admin --list-registered",
+    "stonith_admin --confirm {5}",
+    "stonith_admin --history {5}",
+    "crm_node --list",
+    "crm_node --force --remove {5}",
+    "crm_failcount -D -r {3} -N {5}",
+    "crm_simulate -sL",
+    "crm_verify -L -V",
+    "crm_diff -o {0} -n {1}",
+    "crm configure property {1}={2}",
+    "crm configure delete {3}",
+    "crm_ticket --info",
+    "crm_shadow --create {0} --batch",
+    "crmadmin -D",
     "crm_shadow --create ../../{0} --batch",
-    "crm_resource --show-metadata={10}", "crm ra info {10}", "stonith_admin --metadata --agent={10}",
-    "quorate status", "quorate history", "quorate stop --force", "quorate set token_ms=1", "nonsense",
-)  # fmt: skip
+    "crm_resource --show-metadata={10}",
+    "crm ra info {10}",
+    "stonith_admin --metadata --agent={10}",
+    "quorate status",
+    "quorate history",
+    "quorate stop --force",
+    "quorate set token_ms=1",
+    "nonsense",
+)
 
 
 class Person:
@@ -94,8 +174,6 @@ class Person:
         except OSError as error:
             self.told[f"{act.__name__}: {type(error).__name__}"] += 1
 
-    # ---- values ---------------------------------------------------------------------------------------------------
-
     def text(self) -> str:
         pool = self.draw.choice((NODES, RESOURCES, OPTIONS, SEARCHES, PATTERNS, ODD, SECTIONS))
         return self.draw.choice(pool)
@@ -103,7 +181,14 @@ class Person:
     def filled(self, form: str) -> str:
         pick = self.draw.choice
         number = str(self.draw.randrange(1000))
-        values = [number, pick(OPTIONS), pick((number, "true", "false")), pick(RESOURCES), pick(("Started", "Stopped")), pick(NODES)]
+        values = [
+            number,
+            pick(OPTIONS),
+            pick((number, "true", "false")),
+            pick(RESOURCES),
+            pick(("Started", "Stopped")),
+            pick(NODES),
+        ]
         for place, value in enumerate((*values, pick(SECTIONS), pick(SEARCHES), "", pick(PATTERNS), pick(AGENTS))):
             form = form.replace(f"{{{place}}}", value)
         return form
@@ -115,11 +200,30 @@ class Person:
             return None
         kinds = typing.get_args(kind) or (kind,)
         known: dict[str, tuple[Any, ...]] = {
-            "node": NODES, "target": NODES, "resource": RESOURCES, "section": SECTIONS, "xpath": SEARCHES, "word": ("now", "no"),
-            "kind": ("modify", "create", "replace", "delete", "delete-all", "patch", "upgrade", "erase", "bump", "test"),
-            "name": (*OPTIONS, *PATTERNS), "action": ("off", "reboot", "on"), "agent": AGENTS,
-            "user": ("", "", "root", "hacluster"), "groups": ((), ("root",)),
-        }  # fmt: skip
+            "node": NODES,
+            "target": NODES,
+            "resource": RESOURCES,
+            "section": SECTIONS,
+            "xpath": SEARCHES,
+            "word": ("now", "no"),
+            "kind": (
+                "modify",
+                "create",
+                "replace",
+                "delete",
+                "delete-all",
+                "patch",
+                "upgrade",
+                "erase",
+                "bump",
+                "test",
+            ),
+            "name": (*OPTIONS, *PATTERNS),
+            "action": ("off", "reboot", "on"),
+            "agent": AGENTS,
+            "user": ("", "", "root", "hacluster"),
+            "groups": ((), ("root",)),
+        }
         if name == "xml":
             return self.filled(self.draw.choice(DOCUMENTS)).encode("utf-8", "replace")
         if name in known:
@@ -140,10 +244,11 @@ class Person:
         values |= {"type": kind.__struct_config__.tag, "serial": self._number}
         if "timeout_ms" in values:
             values["timeout_ms"] = 1000
-        printable = {name: value.encode("utf-8", "replace").decode() if isinstance(value, str) else value for name, value in values.items()}
+        printable = {
+            name: value.encode("utf-8", "replace").decode() if isinstance(value, str) else value
+            for name, value in values.items()
+        }
         return kind.__name__, msgspec.msgpack.encode(printable)
-
-    # ---- acts -----------------------------------------------------------------------------------------------------
 
     def connection(self) -> socket.socket:
         made = socket.socket(socket.AF_UNIX)
@@ -169,7 +274,9 @@ class Person:
         forms = (self.draw.choice(DOCUMENTS) if word == "{8}" else word for word in self.draw.choice(COMMANDS).split())
         words = [self.filled(form) for form in forms]
         try:
-            done = subprocess.run(words, stdin=subprocess.DEVNULL, capture_output=True, timeout=COMMAND_SECONDS, check=False)
+            done = subprocess.run(
+                words, stdin=subprocess.DEVNULL, capture_output=True, timeout=COMMAND_SECONDS, check=False
+            )
             ended, said = str(done.returncode), done.stderr.decode(errors="replace").strip()
             self.examples.setdefault(f"{words[0]}: {ended}", f"{' '.join(words)[:100]!r} said {said[:150]!r}")
             if "Traceback" in said:
@@ -189,7 +296,9 @@ class Person:
 
     def leave_half(self) -> None:
         connection = self.connection()
-        connection.sendall(struct.pack(">I", self.draw.randrange(1, 60 << 20)) + bytes(self.draw.choice((0, 10, 100_000, 4 << 20))))
+        connection.sendall(
+            struct.pack(">I", self.draw.randrange(1, 60 << 20)) + bytes(self.draw.choice((0, 10, 100_000, 4 << 20)))
+        )
         self._kept.append(connection)
         if len(self._kept) > KEPT_MAX:
             self._kept.pop(0).close()
@@ -198,7 +307,9 @@ class Person:
         """A large document that is well formed."""
         pair = self.filled('<nvpair id="big-%d" name="batch-limit" value="{2}"/>')
         pairs = "".join(pair % number for number in range(self.draw.choice((500, 1500, 5000, 50_000))))
-        self._change("large document", f'<crm_config><cluster_property_set id="o">{pairs}</cluster_property_set></crm_config>')
+        self._change(
+            "large document", f'<crm_config><cluster_property_set id="o">{pairs}</cluster_property_set></crm_config>'
+        )
 
     def send_wide(self) -> None:
         """A small number of elements that cost much: very many attributes, a very long id or value, very many references."""
@@ -207,15 +318,20 @@ class Person:
         forms = (
             f'<nvpair id="o-b" name="batch-limit" value="1" {attributes}/>',
             f'<nvpair id="{"x" * number * 10}" name="batch-limit" value="1"/>',
-            f'<nvpair id="o-b" name="batch-limit" value="{"9" * number * 10}"/>', '<nvpair id-ref="o-b"/>' * number,
-        )  # fmt: skip
+            f'<nvpair id="o-b" name="batch-limit" value="{"9" * number * 10}"/>',
+            '<nvpair id-ref="o-b"/>' * number,
+        )
         pairs = self.draw.choice(forms)
-        self._change("wide document", f'<crm_config><cluster_property_set id="o">{pairs}</cluster_property_set></crm_config>')
+        self._change(
+            "wide document", f'<crm_config><cluster_property_set id="o">{pairs}</cluster_property_set></crm_config>'
+        )
 
     def _change(self, what: str, xml: str) -> None:
         self._number += 1
         key = f"{os.getpid()}-{self._number}"
-        change = protocol.CibChange(serial=1, request=key, kind="modify", section="crm_config", xml=xml.encode(), allow_create=True)
+        change = protocol.CibChange(
+            serial=1, request=key, kind="modify", section="crm_config", xml=xml.encode(), allow_create=True
+        )
         data = protocol.encode(change)
         with self.connection() as connection:
             connection.sendall(struct.pack(">I", len(data)) + data)

@@ -29,12 +29,23 @@ ANSWER_SECONDS = 60
 HELD_MAX = 80
 
 PATHS = (
-    "/", "/enter?code=x", "/static/page.css", "/api/v1/status", "/api/v1/configuration", "/answer?t=x", "/metrics", "/duty?t=x", "/../x",
-)  # fmt: skip
+    "/",
+    "/enter?code=x",
+    "/static/page.css",
+    "/api/v1/status",
+    "/api/v1/configuration",
+    "/answer?t=x",
+    "/metrics",
+    "/duty?t=x",
+    "/../x",
+)
 RAW = (
-    b"GET / HTTP/1.1\r\nHost: 127.0.0.1\r\nHost: elsewhere.example\r\n\r\n", b"GET /" + b"a" * 100_000, b"\x16\x03\x01" + bytes(500),
-    b"POST /enter HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: 1000000\r\n\r\ncode=", b"GET / HTTP/1.1\r\n" + b"X: y\r\n" * 5_000,
-)  # fmt: skip
+    b"GET / HTTP/1.1\r\nHost: 127.0.0.1\r\nHost: elsewhere.example\r\n\r\n",
+    b"GET /" + b"a" * 100_000,
+    b"\x16\x03\x01" + bytes(500),
+    b"POST /enter HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: 1000000\r\n\r\ncode=",
+    b"GET / HTTP/1.1\r\n" + b"X: y\r\n" * 5_000,
+)
 
 
 class Visitor:
@@ -45,7 +56,11 @@ class Visitor:
         self._held: list[socket.socket] = []
 
     def once(self) -> None:
-        acts = (self.read, self.stage, self.links, self.half) if self._token else (self.flood, self.hold, self.raw, self.parts)
+        acts = (
+            (self.read, self.stage, self.links, self.half)
+            if self._token
+            else (self.flood, self.hold, self.raw, self.parts)
+        )
         act = self.draw.choice(acts)
         try:
             act()
@@ -57,8 +72,6 @@ class Visitor:
         answer = console.getresponse()
         answer.read()
         self.told[f"{method} {path.partition('?')[0]}: {answer.status}"] += 1
-
-    # ---- without rights ---------------------------------------------------------------------------------------------
 
     def flood(self) -> None:
         """From one address, faster than any person."""
@@ -88,8 +101,6 @@ class Visitor:
                 way.sendto(head + bytes(self.draw.choice((100, 1_200, 65_000))), self.draw.choice(HEARTBEATS))
         self.told["parts"] += 1
 
-    # ---- with a token -----------------------------------------------------------------------------------------------
-
     def read(self) -> None:
         with contextlib.closing(http.client.HTTPConnection(*CONSOLE, timeout=ANSWER_SECONDS)) as console:
             for _ in range(self.draw.randrange(30)):
@@ -98,7 +109,9 @@ class Visitor:
     def stage(self) -> None:
         """A document with very many attributes."""
         attributes = " ".join(f'a{number}="1"' for number in range(self.draw.choice((10, 25_000, 300_000))))
-        document = f'<cib><configuration><resources><primitive id="web" {attributes}/></resources></configuration></cib>'
+        document = (
+            f'<cib><configuration><resources><primitive id="web" {attributes}/></resources></configuration></cib>'
+        )
         with contextlib.closing(http.client.HTTPConnection(*CONSOLE, timeout=ANSWER_SECONDS)) as console:
             self.ask(console, "POST", "/api/v1/changes", document.encode())
 

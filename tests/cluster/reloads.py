@@ -49,5 +49,7 @@ def verdict(found: Sequence[Noticed], quiet: Noticed | None) -> str:
         f"goal (no request lost, never more than {GOAL_MS} ms without an answer): {outcome}",
     ]
     if quiet is not None:
-        lines.insert(3, f"{QUIET_S} s without a reload, for comparison: {quiet.longest_ms} ms, {quiet.lost} without an answer")
+        lines.insert(
+            3, f"{QUIET_S} s without a reload, for comparison: {quiet.longest_ms} ms, {quiet.lost} without an answer"
+        )
     return "\n".join(lines)

@@ -80,9 +80,10 @@ class RemoteCluster:
     def powered(self, node: str = FAR) -> list[bool]:
         """What the power switch did with it since this test began."""
         return [
-            bool(event.get("on")) for event in self.lab.events()
+            bool(event.get("on"))
+            for event in self.lab.events()
             if event["event"] == "power" and event["node"] == node and event["t"] > self.began
-        ]  # fmt: skip
+        ]
 
     def story(self, nodes: Sequence[str] = (*MEMBERS, FAR)) -> str:
         told = []

@@ -16,7 +16,13 @@ from .people import MEMBERS, SECRET, PeopleCluster
 
 pytestmark = pytest.mark.namespaces
 
-ROLES = (("root", "hacluster"), ("maria",), ("rita",), ("olga",), ("paul",))  # by column; maria: while the lists are off
+ROLES = (
+    ("root", "hacluster"),
+    ("maria",),
+    ("rita",),
+    ("olga",),
+    ("paul",),
+)  # by column; maria: while the lists are off
 PERMISSION = 4
 SOCKETS = {"/run/quorate/manager.sock", "/run/quorate/engine.sock"}
 
@@ -44,7 +50,10 @@ def samples(key: str, agreed: Agreed) -> list[Sample]:
         Sample(protocol.CibQuery(**common), protocol.CibQuery(**common, section="crm_config")),
         Sample(protocol.StatusQuery(**common), protocol.StatusQuery(**common)),
         Sample(protocol.AttributeQuery(**common, name="colour"), protocol.AttributeQuery(**common, name="passwd")),
-        Sample(protocol.CibChange(**named, **option("batch-limit", "3")), protocol.CibChange(**other, **option("passwd", SECRET + key))),
+        Sample(
+            protocol.CibChange(**named, **option("batch-limit", "3")),
+            protocol.CibChange(**other, **option("passwd", SECRET + key)),
+        ),
         Sample(protocol.ClearHistory(**named, resource="web"), protocol.ClearHistory(**other, resource="db")),
         Sample(protocol.Fate(**named)),
         Sample(protocol.Metadata(**common, agent="ocf:heartbeat:Dummy")),
@@ -91,7 +100,9 @@ def is_refused(answer: protocol.Answer | None) -> bool:
     return answer is None or getattr(answer, "rc", 0) == PERMISSION
 
 
-def is_as_said(row: RequestRights, words: str, within: protocol.Answer | None, beyond: protocol.Answer | None, *, has_beyond: bool) -> bool:
+def is_as_said(
+    row: RequestRights, words: str, within: protocol.Answer | None, beyond: protocol.Answer | None, *, has_beyond: bool
+) -> bool:
     if words == Share.NOTHING.value:
         return is_refused(within) and (not has_beyond or is_refused(beyond))
     if is_refused(within) or within is None:
@@ -106,7 +117,9 @@ def is_as_said(row: RequestRights, words: str, within: protocol.Answer | None, b
 
 def test_every_request_has_a_sample(agreed: Agreed) -> None:
     asked = [type(sample.within) for sample in samples("k", agreed)]
-    assert len(asked) == len(set(asked)) and set(asked) == set(get_args(protocol.Request)) == {row.request for row in ROWS}
+    assert len(asked) == len(set(asked)) and set(asked) == set(get_args(protocol.Request)) == {
+        row.request for row in ROWS
+    }
 
 
 def test_each_role_gets_what_the_table_says(cluster: PeopleCluster, agreed: Agreed) -> None:
@@ -115,7 +128,12 @@ def test_each_role_gets_what_the_table_says(cluster: PeopleCluster, agreed: Agre
         cluster.restrict(on=users != ("maria",))
         for user in users:
             given = {type(sample.within): sample for sample in samples(user, agreed)}
-            asked = [request for sample in given.values() for request in (sample.within, sample.beyond) if request is not None]
+            asked = [
+                request
+                for sample in given.values()
+                for request in (sample.within, sample.beyond)
+                if request is not None
+            ]
             answers = iter(cluster.ask(user, asked))
             for kind, sample in given.items():
                 within, beyond = next(answers), next(answers) if sample.beyond is not None else None
@@ -131,7 +149,13 @@ def test_a_request_for_metadata_runs_agents_only(cluster: PeopleCluster) -> None
     for name in "probe", "fence_probe":
         cluster.lab.run("n1", ["sh", "-c", probe.format(name)])
     cluster.restrict(on=True)
-    agents = ("stonith:probe", "stonith:../sbin/probe", "ocf:../../../../sbin:probe", "lsb:../../usr/sbin/probe", "stonith:fence_probe")
+    agents = (
+        "stonith:probe",
+        "stonith:../sbin/probe",
+        "ocf:../../../../sbin:probe",
+        "lsb:../../usr/sbin/probe",
+        "stonith:fence_probe",
+    )
     asked = [protocol.Metadata(serial=1, agent=agent) for agent in agents]
     for user in MEMBERS:
         assert all(map(is_refused, cluster.ask(user, asked)))

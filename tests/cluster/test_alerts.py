@@ -62,13 +62,14 @@ class Told:
                 self.lab.run(node, ["sh", "-c", f"mkdir -p {OUT} && touch {OUT}/calls && chmod 777 {OUT} {OUT}/calls"])
             dummy = primitive("d", "ocf:heartbeat:Dummy", {"state": "/run/d.state"}, [("monitor", "1s", "20s")])
             stack.configure(
-                self.lab, "n1",
+                self.lab,
+                "n1",
                 Configuration(
                     properties=properties(NODES) | {"stonith-action": "reboot"},
                     resources=(power(NODES), dummy),
                     constraints=('<rsc_location id="l" rsc="d" node="n3" score="100"/>',),
                 ),
-            )  # fmt: skip
+            )
             stack.runs(self.lab, "n1", ["power", "d"])
             self.use(AGENT)
         except BaseException:
@@ -95,9 +96,10 @@ class Told:
     def of(self, teller: str, kind: str, /, **wanted: str) -> list[dict[str, str]]:
         names = {f"CRM_alert_{name}": value for name, value in wanted.items()}
         return [
-            call for call in self.calls(teller)
+            call
+            for call in self.calls(teller)
             if call["CRM_alert_kind"] == kind and all(call.get(name) == value for name, value in names.items())
-        ]  # fmt: skip
+        ]
 
     def until(self, teller: str, kind: str, /, **wanted: str) -> dict[str, str]:
         return self.stack.until(
@@ -117,9 +119,15 @@ def test_each_event_is_told_by_the_nodes_that_pacemaker_lets_tell_it(told: Told)
     lab.run("n3", ["rm", "/run/d.state"])
     failure = told.until("n3", "resource", task="monitor", desc="not running")
     expected = {
-        "CRM_alert_node": "n3", "CRM_alert_rsc": "d", "CRM_alert_interval": "1000", "CRM_alert_rc": "7",
-        "CRM_alert_target_rc": "0", "CRM_alert_status": "0", "CRM_alert_recipient": "one", "mine": "v1",
-    }  # fmt: skip
+        "CRM_alert_node": "n3",
+        "CRM_alert_rsc": "d",
+        "CRM_alert_interval": "1000",
+        "CRM_alert_rc": "7",
+        "CRM_alert_target_rc": "0",
+        "CRM_alert_status": "0",
+        "CRM_alert_recipient": "one",
+        "mine": "v1",
+    }
     assert {name: failure.get(name) for name in expected} == expected
     assert failure["CRM_alert_timestamp"].startswith(failure["CRM_alert_timestamp_epoch"] + ".")
     assert abs(int(failure["CRM_alert_timestamp_epoch"]) - time.time()) < 60

@@ -48,7 +48,9 @@ primitive address ocf:heartbeat:IPaddr2 params ip={FLOATING} cidr_netmask=24
 rsc_ticket address-needs-web web: address loss-policy={{policy}}
 """
 AGENTS = "/usr/lib/ocf/resource.d/pacemaker"
-NO_IPV6 = "echo 1 >/proc/sys/net/ipv6/conf/all/disable_ipv6"  # booth 1.0 hangs on new kernels when it reads addresses of IPv6
+NO_IPV6 = (
+    "echo 1 >/proc/sys/net/ipv6/conf/all/disable_ipv6"  # booth 1.0 hangs on new kernels when it reads addresses of IPv6
+)
 WITH_AGENT = f'{NO_IPV6}; mount -t overlay overlay -o "lowerdir=$0{AGENTS}:{AGENTS}" {AGENTS} && exec "$@"'
 
 
@@ -61,12 +63,17 @@ def two_sites(stack: QuorateStack) -> Plan:
         text = pair.files["/etc/quorate/quorate.toml"][0]
         for node in members:
             text = text.replace(f'{node} = "{pair.address(node, 1)}"', f'{node} = "{whole.address(node, 1)}"')
-        own |= dict.fromkeys(members, {"/etc/quorate/quorate.toml": (text, 0o644), "/etc/quorate/authkey": (new_key(), 0o600)})
+        own |= dict.fromkeys(
+            members, {"/etc/quorate/quorate.toml": (text, 0o644), "/etc/quorate/authkey": (new_key(), 0o600)}
+        )
     return dataclasses.replace(
-        whole, node_files=own, keep_paths=(*whole.keep_paths, BOOTH), boot=(("sh", "-c", WITH_AGENT, BOOTH, f"{BIN}/quorate", "run"),),
+        whole,
+        node_files=own,
+        keep_paths=(*whole.keep_paths, BOOTH),
+        boot=(("sh", "-c", WITH_AGENT, BOOTH, f"{BIN}/quorate", "run"),),
         sbin={**whole.sbin, "booth": f"{BOOTH}/usr/sbin/boothd", "boothd": f"{BOOTH}/usr/sbin/boothd"},
         node_boot={ARBITRATOR: (("sh", "-c", f"{NO_IPV6}; exec boothd daemon -S"),)},
-    )  # fmt: skip
+    )
 
 
 class Sites:
@@ -93,12 +100,17 @@ class Sites:
         return {node for node, held in self.lab.holdings(FLOATING).items() if held and held[-1].end is None}
 
     def serves(self, site: str) -> str:
-        self.until(f"the service runs at {site} alone", lambda: len(self.holders()) == 1 and self.holders() <= set(SITES[site]))
+        self.until(
+            f"the service runs at {site} alone", lambda: len(self.holders()) == 1 and self.holders() <= set(SITES[site])
+        )
         return self.holders().pop()
 
     def is_granted(self, site: str) -> bool:
         viewer = next(filter(self.lab.is_on, SITES[site]))
-        return self.lab.run(viewer, ["crm_ticket", "--ticket", "web", "--get-attr", "granted"], check=False).stdout.strip() == "true"
+        return (
+            self.lab.run(viewer, ["crm_ticket", "--ticket", "web", "--get-attr", "granted"], check=False).stdout.strip()
+            == "true"
+        )
 
     def switched_off(self) -> list[str]:
         return [event["node"] for event in self.lab.events() if event["event"] == "power" and not event.get("on")]
@@ -134,7 +146,9 @@ def test_a_site_is_cut_off_and_gets_the_service_back_by_hand(policy: str) -> Non
         for node in SITES[EAST]:
             both.lab.heal(node, "net0")
         both.stack.all_online(both.lab, SITES[EAST])
-        both.until("the first site knows who has the ticket", lambda: f"leader: {WEST}" in both.booth("list", "-s", EAST))
+        both.until(
+            "the first site knows who has the ticket", lambda: f"leader: {WEST}" in both.booth("list", "-s", EAST)
+        )
         assert both.holders() == {second} and not both.is_granted(EAST)
 
         both.booth("revoke", "-s", WEST, "web")
@@ -151,5 +165,7 @@ def test_a_site_loses_its_power_and_does_not_serve_when_it_is_back() -> None:
             both.lab.power_off(node)
         second = both.serves(WEST)
         both.lab.power_on(*SITES[EAST])
-        both.until("the first site knows who has the ticket", lambda: f"leader: {WEST}" in both.booth("list", "-s", EAST))
+        both.until(
+            "the first site knows who has the ticket", lambda: f"leader: {WEST}" in both.booth("list", "-s", EAST)
+        )
         assert both.holders() == {second} and not both.is_granted(EAST)

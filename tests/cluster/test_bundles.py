@@ -52,8 +52,14 @@ def promoted(cluster: BundleCluster, replicas: int) -> tuple[str, str]:
 
     def serves() -> bool:
         seen = cluster.replicas("box")
-        found[:] = [(machine, container) for machine, (container, role) in seen.items() if role in ("Promoted", "Master")]
-        return len(seen) == replicas and len(found) == 1 and cluster.stack.running(cluster.lab, cluster.viewer)["address"] == {found[0][0]}
+        found[:] = [
+            (machine, container) for machine, (container, role) in seen.items() if role in ("Promoted", "Master")
+        ]
+        return (
+            len(seen) == replicas
+            and len(found) == 1
+            and cluster.stack.running(cluster.lab, cluster.viewer)["address"] == {found[0][0]}
+        )
 
     cluster.until("one instance is promoted, and has the address", serves)
     return found[0]
@@ -68,11 +74,15 @@ def test_it_serves_with_a_key_and_a_log_of_its_own(cluster: BundleCluster) -> No
     with judged(cluster) as (machine, container):
         node = container.replace("-podman", "")
         assert cluster.inside(machine, container, f"cat {STATE}").strip() in ("Promoted", "master")
-        assert cluster.inside(machine, container, "ls -A /etc/quorate 2>/dev/null; cut -d' ' -f1,2 /run/quorate-bundle.key | tail -1") == (
-            f"remote {node}\n"
+        assert cluster.inside(
+            machine, container, "ls -A /etc/quorate 2>/dev/null; cut -d' ' -f1,2 /run/quorate-bundle.key | tail -1"
+        ) == (f"remote {node}\n")
+        assert f"{node} remote notice remote-session" in cluster.lab.read(
+            machine, f"/var/log/quorate/bundles/{node}/quorate-remote.log"
         )
-        assert f"{node} remote notice remote-session" in cluster.lab.read(machine, f"/var/log/quorate/bundles/{node}/quorate-remote.log")
-        assert 'value="10"' in cluster.run("attrd_updater", "-Q", "-n", "master-db", "-N", machine)  # stored for the host
+        assert 'value="10"' in cluster.run(
+            "attrd_updater", "-Q", "-n", "master-db", "-N", machine
+        )  # stored for the host
         assert "GuestOnline: [ box-0 box-1 ]" in cluster.run("crm", "status")
 
 

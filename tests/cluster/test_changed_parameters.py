@@ -58,7 +58,9 @@ def lab() -> Iterator[Laboratory]:
         files[f"/etc/agents/{name}"] = (text, 0o755)
     with Laboratory(stack.plan([NODE], files=files)) as lab:
         lab.power_on()
-        with_ours = f"cp -a {AGENTS} /run/agents && cp -a /etc/agents /run/agents/test && mount --bind /run/agents {AGENTS}"
+        with_ours = (
+            f"cp -a {AGENTS} /run/agents && cp -a /etc/agents /run/agents/test && mount --bind /run/agents {AGENTS}"
+        )
         lab.run(NODE, ["sh", "-c", with_ours])
         stack.all_online(lab)
         own = [primitive(name, f"ocf:test:{name}", {"value": "a"}, MONITOR) for name in KINDS]

@@ -38,8 +38,12 @@ def test_a_running_primitive_becomes_a_unique_clone_and_its_instances_are_known(
 def test_a_shared_address_is_typed_in_two_lines_and_nobody_is_fenced(cluster: Daily) -> None:
     with told(cluster):
         cluster.begin("")
-        cluster.crm(*f"configure primitive ip ocf:quorate:SharedAddress params ip={SHARED} op monitor interval=10s".split())
-        cluster.crm(*"configure clone ips ip meta clone-max=2 clone-node-max=1 globally-unique=true notify=true".split())
+        cluster.crm(
+            *f"configure primitive ip ocf:quorate:SharedAddress params ip={SHARED} op monitor interval=10s".split()
+        )
+        cluster.crm(
+            *"configure clone ips ip meta clone-max=2 clone-node-max=1 globally-unique=true notify=true".split()
+        )
         cluster.until("both instances run", lambda: cluster.on("ip:0") and cluster.on("ip:1"))
         cluster.idle()
         assert cluster.fenced() == []
@@ -56,7 +60,9 @@ def test_services_that_can_run_nowhere_cost_no_node(cluster: Daily) -> None:
             f"primitive alone ocf:quorate:SharedAddress params ip={SHARED}",
         ]
         cluster.crm("-F", "configure", stdin="\n".join(lines))
-        cluster.until("they have been tried", lambda: "Squid" in cluster.run("crm_mon", "-1", "--include=failures,resources"))
+        cluster.until(
+            "they have been tried", lambda: "Squid" in cluster.run("crm_mon", "-1", "--include=failures,resources")
+        )
         cluster.idle()
         assert cluster.fenced() == []
         cluster.crm("-F", "configure", "delete", "squid", "route", "alone")

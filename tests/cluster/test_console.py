@@ -45,8 +45,20 @@ class Live:
     def web(self, node: str, address: str, *options: str) -> tuple[int, str]:
         """As a browser on the node, which believes the cluster's authority: status and body."""
         said = self.ok(
-            node, "curl", "-sS", "--cacert", AUTHORITY, "-b", COOKIES, "-c", COOKIES, "-w", "\n%{http_code}", *options, address
-        )  # fmt: skip
+            node,
+            "curl",
+            "-sS",
+            "--cacert",
+            AUTHORITY,
+            "-b",
+            COOKIES,
+            "-c",
+            COOKIES,
+            "-w",
+            "\n%{http_code}",
+            *options,
+            address,
+        )
         body, _, status = said.rpartition("\n")
         return int(status), body
 
@@ -64,7 +76,9 @@ class Live:
 
     def until_let_in(self, node: str, address: str, *options: str, is_in: bool = True) -> None:
         """Or out."""
-        self.stack.until(f"{address}: {is_in}", lambda: (self.web(node, address, *options)[0] != 401) == is_in, timeout=30, step=0.2)
+        self.stack.until(
+            f"{address}: {is_in}", lambda: (self.web(node, address, *options)[0] != 401) == is_in, timeout=30, step=0.2
+        )
 
 
 @pytest.fixture(scope="module")
@@ -113,7 +127,9 @@ def test_members_of_haclient_open_it_for_themselves(live: Live) -> None:
         pytest.skip("there is no group haclient on this machine")
 
     def asks(group: str, *words: str) -> tuple[int, str, str]:
-        return live.run("n1", "setpriv", "--reuid=12345", f"--regid={group}", "--clear-groups", QUORATE, "console", "open", *words)
+        return live.run(
+            "n1", "setpriv", "--reuid=12345", f"--regid={group}", "--clear-groups", QUORATE, "console", "open", *words
+        )
 
     code, link, said = asks(group)
     assert code == 0 and link.startswith("https://") and "for 12345" in said
@@ -182,7 +198,9 @@ def test_the_link_of_an_alert_opens_its_incident(live: Live) -> None:
     xml = '<configuration><alerts><alert id="t" path="/etc/tell"><recipient id="r" value="/tmp/links"/></alert></alerts></configuration>'
     live.ok("n1", "cibadmin", "--modify", "--allow-create", "--xml-text", xml)
     live.lab.power_off("n2")
-    live.stack.until("the alert has come", lambda: live.run("n1", "test", "-s", "/tmp/links")[0] == 0, timeout=60, step=0.2)
+    live.stack.until(
+        "the alert has come", lambda: live.run("n1", "test", "-s", "/tmp/links")[0] == 0, timeout=60, step=0.2
+    )
     link = live.ok("n1", "cat", "/tmp/links").splitlines()[0]
     live.ok("n1", "rm", "-f", COOKIES)
     status, page = live.web("n1", link)

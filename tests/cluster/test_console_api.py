@@ -23,13 +23,31 @@ class Api:
 
     def __init__(self, cluster: Cluster, node: str) -> None:
         self._lab, self._node = cluster.lab, node
-        self._lab.run(node, ["sh", "-c", "grep -q '^\\[console\\]' $0 || cat >> $0", "/etc/quorate/quorate.toml"], input=TABLE)
-        create = [f"{BIN}/quorate", "token", "create", f"test-{node}", "--user", "root", "--scope", "configure", "--days", "1"]
-        self._token = cluster.stack.until("a token is made", lambda: self._lab.run(node, create).stdout.strip(), step=STEP_S)
+        self._lab.run(
+            node, ["sh", "-c", "grep -q '^\\[console\\]' $0 || cat >> $0", "/etc/quorate/quorate.toml"], input=TABLE
+        )
+        create = [
+            f"{BIN}/quorate",
+            "token",
+            "create",
+            f"test-{node}",
+            "--user",
+            "root",
+            "--scope",
+            "configure",
+            "--days",
+            "1",
+        ]
+        self._token = cluster.stack.until(
+            "a token is made", lambda: self._lab.run(node, create).stdout.strip(), step=STEP_S
+        )
         cluster.stack.until("the console answers", lambda: self("GET", "/status"), step=STEP_S)
 
     def __call__(self, method: str, path: str, body: Any = None, **headers: str) -> Any:
-        given = {"Authorization": f"Bearer {self._token}", **{name.replace("_", "-"): value for name, value in headers.items()}}
+        given = {
+            "Authorization": f"Bearer {self._token}",
+            **{name.replace("_", "-"): value for name, value in headers.items()},
+        }
         options = [option for name, value in given.items() for option in ("-H", f"{name}: {value}")]
         options += [] if body is None else ["-d", json.dumps(body)]
         command = ["curl", "-sS", "--fail-with-body", "-X", method, *options, f"http://127.0.0.1:7480/api/v1{path}"]
@@ -54,7 +72,11 @@ def test_a_lost_node_is_an_incident_with_all_that_followed(cluster: Cluster) -> 
     with explained(cluster):
         before = api("GET", "/status")
         assert before["verdict"]["level"] == "ok", before["verdict"]
-        group = next(each["id"] for each in before["resources"] if "address" in str(each) and not each["agent"].startswith("stonith"))
+        group = next(
+            each["id"]
+            for each in before["resources"]
+            if "address" in str(each) and not each["agent"].startswith("stonith")
+        )
         assert places(before, group) == {victim}
         cluster.lab.power_off(victim)
 
@@ -88,5 +110,7 @@ def test_an_act_on_a_live_cluster(cluster: Cluster) -> None:
         done = api("POST", f"/nodes/{serving}/standby?wait=120s", if_match=f'"{effects["etag"]}"')
         assert done["is_idle"], done
         status = api("GET", "/status")
-        assert not any(place["node"] == serving for each in status["resources"] for place in each["places"]), status["resources"]
+        assert not any(place["node"] == serving for each in status["resources"] for place in each["places"]), status[
+            "resources"
+        ]
         api("POST", f"/nodes/{serving}/standby?wait=120s", {"on": False})

@@ -32,7 +32,9 @@ class Node:
         return self.lab.run("n1", argv, timeout=200).stdout.strip()
 
     def status(self, *words: str) -> str:
-        return self.lab.run("n1", ["curl", "-sS", "-m", "30", "-o", "/dev/null", "-w", "%{http_code}", *words], check=False).stdout
+        return self.lab.run(
+            "n1", ["curl", "-sS", "-m", "30", "-o", "/dev/null", "-w", "%{http_code}", *words], check=False
+        ).stdout
 
     def until(self, status: str, *words: str) -> None:
         self.stack.until(f"{words}: {status}", lambda: self.status(*words) == status, timeout=90, step=0.5)
@@ -40,7 +42,9 @@ class Node:
 
 @pytest.fixture(scope="module")
 def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
-    archive = subprocess.run(["git", "-C", str(TOP), "archive", OLD, "src", "agents", "scripts"], capture_output=True, check=False)
+    archive = subprocess.run(
+        ["git", "-C", str(TOP), "archive", OLD, "src", "agents", "scripts"], capture_output=True, check=False
+    )
     if archive.returncode:
         pytest.skip(f"the history of this checkout has no commit {OLD}: git fetch --unshallow")
     place = tmp_path_factory.mktemp("old")
@@ -68,7 +72,12 @@ def test_tokens_go_on_and_sessions_begin_anew(node: Node) -> None:
     token = ("-H", "Authorization: Bearer " + node.ok(*old, "token", "create", "watch", "--user", "root"))
     address = f"{CONSOLE}/api/v1/status"
     node.until("200", *token, address)
-    assert node.status("-c", COOKIES, "-d", f"code={node.ok(*old, 'console', 'open').partition('code=')[2]}", f"{CONSOLE}/enter") == "303"
+    assert (
+        node.status(
+            "-c", COOKIES, "-d", f"code={node.ok(*old, 'console', 'open').partition('code=')[2]}", f"{CONSOLE}/enter"
+        )
+        == "303"
+    )
     assert node.status("-b", COOKIES, address) == "200"
     for command in ((QUORATE,), (QUORATE,), old, (QUORATE,)):
         assert "runs version" in node.ok(*command, "reload", "--force")

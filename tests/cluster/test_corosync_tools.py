@@ -54,7 +54,9 @@ def normal(text: str) -> str:
 
 def until(lab: Laboratory, holds: Callable[[Answers], bool]) -> None:
     come_true(
-        lambda: holds(ask(lab, (("corosync-quorumtool", "-s"), ("corosync-cfgtool", "-sb")))), lambda: ask(lab, WHOLE), pause=0.5
+        lambda: holds(ask(lab, (("corosync-quorumtool", "-s"), ("corosync-cfgtool", "-sb")))),
+        lambda: ask(lab, WHOLE),
+        pause=0.5,
     )
 
 

@@ -19,7 +19,11 @@ NODES = ("n1", "n2")
 DEFECTS = (  # what is typed on the standby, and the code that names it
     ("mv /etc/nginx /etc/nginx.away", "mv /etc/nginx.away /etc/nginx", "no-path"),
     ("chmod 700 /etc/nginx", "chmod 755 /etc/nginx", "mode"),
-    ("cp -p /etc/nginx/nginx.conf /run/n; echo 'pcre_jit on;' >> /etc/nginx/nginx.conf", "cp -p /run/n /etc/nginx/nginx.conf", "content"),
+    (
+        "cp -p /etc/nginx/nginx.conf /run/n; echo 'pcre_jit on;' >> /etc/nginx/nginx.conf",
+        "cp -p /run/n /etc/nginx/nginx.conf",
+        "content",
+    ),
 )
 
 
@@ -78,7 +82,9 @@ def test_a_defect_of_the_standby_is_named_while_the_service_runs(site: Site) -> 
 
 def test_the_service_goes_there_and_back(site: Site) -> None:
     home, _ = site.settle()
-    said = site.lab.run("n1", ["quorate", "drill", "web", "--yes", "--report", "/var/log/drill.html"], timeout=300).stdout
+    said = site.lab.run(
+        "n1", ["quorate", "drill", "web", "--yes", "--report", "/var/log/drill.html"], timeout=300
+    ).stdout
     assert "Done: web is back on" in said and site.place() == home
     assert "cli-prefer" not in site.lab.run("n1", ["cibadmin", "--query"]).stdout
     assert "<h1>Drill" in site.lab.read("n1", "/var/log/drill.html")

@@ -69,7 +69,9 @@ def test_where_corosync_fails_after_all_the_former_engine_is_back(cluster: Clust
         wrong = text.replace("version: 2\n", "version: 2\n    max_messages: many\n")
         cluster.lab.run("n2", ["sh", "-c", f"cat >{CONF}"], input=wrong)
         done = cluster.lab.run("n1", ["quorate", "engine", "corosync", "--yes"], check=False, timeout=120)
-        assert done.returncode and "the nodes did not meet on corosync within 8 s; heartbeat is back" in done.stderr, done
+        assert done.returncode and "the nodes did not meet on corosync within 8 s; heartbeat is back" in done.stderr, (
+            done
+        )
         assert cluster.settle() == serving and cluster.orders_since(since) == []
         assert runs(cluster, "heartbeat")
         cluster.lab.run("n2", ["sh", "-c", f"cat >{CONF}"], input=text)
@@ -81,7 +83,10 @@ def is_open(cluster: Cluster, node: str) -> bool:
 
 
 def is_fenced(cluster: Cluster, node: str, since: int) -> bool:
-    return any(each["event"] == "switch-confirmed" and each["plug"] == node and each["t"] >= since for each in cluster.lab.events())
+    return any(
+        each["event"] == "switch-confirmed" and each["plug"] == node and each["t"] >= since
+        for each in cluster.lab.events()
+    )
 
 
 def test_a_node_that_loses_power_before_it_hears_of_the_agreement_finds_the_others(cluster: Cluster) -> None:
@@ -93,7 +98,9 @@ def test_a_node_that_loses_power_before_it_hears_of_the_agreement_finds_the_othe
         assert change(cluster, "corosync").returncode == 0
         cluster.stack.engine = GROUP_LAYER["corosync"]
         cluster.settle()
-        cluster.stack.until("all know that the change is over", lambda: not any(is_open(cluster, node) for node in NODES))
+        cluster.stack.until(
+            "all know that the change is over", lambda: not any(is_open(cluster, node) for node in NODES)
+        )
         back = f"rm -r {STATE}; mv {STATE}.before {STATE}; mv {FILE}.before {FILE}; echo heartbeat corosync >{STATE}/engines"
         cluster.lab.run(lost, ["sh", "-c", back])
         since = boottime_ns()
@@ -126,7 +133,9 @@ def test_two_nodes_that_are_alone_for_a_moment_stop_nothing() -> None:
             for engine in ("heartbeat", "corosync"):
                 pair.until(engine, lambda engine=engine: "Active on" in pair.run("quorate", "engine", engine, "--yes"))
             pair.idle()
-            assert any(each.begin < since and each.end is None for each in pair.lab.holdings(FLOATING)["n2"]), "it served on"
+            assert any(each.begin < since and each.end is None for each in pair.lab.holdings(FLOATING)["n2"]), (
+                "it served on"
+            )
             assert pair.fenced() == []
     finally:
         pair.lab.close()

@@ -39,7 +39,9 @@ def test_nobody_is_fenced_for_it_and_nothing_moves(cluster: Cluster, who: str) -
         time.sleep(3)
         assert cluster.settle() == serving
         assert cluster.orders_since(struck) == []
-        assert any(each.begin < struck and each.end is None for each in cluster.lab.holdings(FLOATING)[serving]), "it served on"
+        assert any(each.begin < struck and each.end is None for each in cluster.lab.holdings(FLOATING)[serving]), (
+            "it served on"
+        )
 
 
 def test_one_that_ends_again_and_again_costs_its_node_the_power(cluster: Cluster) -> None:

@@ -43,7 +43,9 @@ def lab() -> Iterator[Laboratory]:
 def break_down(lab: Laboratory, name: str) -> None:
     """The service ends by itself; returns when the cluster knows."""
     lab.run(NODE, ["rm", STATE.format(name)])
-    QuorateStack().until(f"a failure of {name}", lambda: f"fail-count-{name}" in lab.run(NODE, ["cibadmin", "-Q"]).stdout, timeout=60)
+    QuorateStack().until(
+        f"a failure of {name}", lambda: f"fail-count-{name}" in lab.run(NODE, ["cibadmin", "-Q"]).stdout, timeout=60
+    )
 
 
 def runs(lab: Laboratory, name: str) -> bool:
@@ -60,9 +62,15 @@ def started_at(lab: Laboratory, name: str) -> int:
     return int(start.get("last-rc-change", ""))
 
 
-@pytest.mark.parametrize(("name", "asked", "how"), [
-    ("blocked", "blocked", "cleanup"), ("blocked", "blocked", "refresh"), ("member1", "web", "cleanup"), ("copy", "copies", "cleanup"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("name", "asked", "how"),
+    [
+        ("blocked", "blocked", "cleanup"),
+        ("blocked", "blocked", "refresh"),
+        ("member1", "web", "cleanup"),
+        ("copy", "copies", "cleanup"),
+    ],
+)
 def test_what_on_fail_block_holds_back_is_freed_by_hand(lab: Laboratory, name: str, asked: str, how: str) -> None:
     break_down(lab, name)
     settled(lab)

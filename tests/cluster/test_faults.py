@@ -65,7 +65,9 @@ def test_the_manager_is_killed_and_services_are_adopted(cluster: Cluster, number
         server = cluster.lab.pids(serving, "nginx: master")
         struck = boottime_ns()
         killed = cluster.lab.signal(serving, signal.SIGKILL, *cluster.stack.manager)
-        cluster.stack.until("a new manager", lambda: set(cluster.lab.pids(serving, *cluster.stack.manager)) - set(killed))
+        cluster.stack.until(
+            "a new manager", lambda: set(cluster.lab.pids(serving, *cluster.stack.manager)) - set(killed)
+        )
         time.sleep(2)
         cluster.stack.all_online(cluster.lab)
         cluster.stack.runs(cluster.lab, serving, ["power", *WEB_RESOURCES])

@@ -25,7 +25,9 @@ def test_files_that_differ_before_anything_was_agreed() -> None:
                 pair.stop(node)
                 pair.run("rm", "-rf", str(Settings.parse(text, SETTINGS).state_dir), node=node)
             # It waits for the other, as a pair does without being told: else it agrees with itself where n2 is slow.
-            heavy = text.replace("two_node = true", "two_node = false\nwait_for_all = true").replace("id = 1\n", "id = 1\nvotes = 3\n")
+            heavy = text.replace("two_node = true", "two_node = false\nwait_for_all = true").replace(
+                "id = 1\n", "id = 1\nvotes = 3\n"
+            )
             pair.run("sh", "-c", f"cat >{SETTINGS}", node="n1", stdin=heavy)
             for node in ("n1", "n2"):
                 pair.start(node)

@@ -60,7 +60,9 @@ class Live(PeopleCluster):
 
     def status(self, *words: str) -> str:
         """Of HTTP; 000: no answer."""
-        return self.lab.run("n1", ["curl", "-sS", "-m", "30", "-o", "/dev/null", "-w", "%{http_code}", *words], check=False).stdout
+        return self.lab.run(
+            "n1", ["curl", "-sS", "-m", "30", "-o", "/dev/null", "-w", "%{http_code}", *words], check=False
+        ).stdout
 
     def changes(self, text: str) -> bool:
         """The description of `db`."""
@@ -69,7 +71,12 @@ class Live(PeopleCluster):
 
     def knows(self, node: str, text: str) -> bool:
         """By its own copy of the configuration."""
-        return text in self.lab.run(node, ["cibadmin", "--local", "--query", "--xpath", "//primitive[@id='db']"], check=False).stdout
+        return (
+            text
+            in self.lab.run(
+                node, ["cibadmin", "--local", "--query", "--xpath", "//primitive[@id='db']"], check=False
+            ).stdout
+        )
 
     def enter(self, link: str) -> str:
         return self.status("-c", COOKIES, "-d", f"code={link.partition('code=')[2]}", f"{CONSOLE}/enter")
@@ -98,7 +105,9 @@ def live() -> Iterator[Live]:
 
 
 def test_only_what_the_cluster_has_signed_is_shown(live: Live) -> None:
-    forged = answers.sign(answers.SignedAnswer("", "ring this number", "", "Your session is broken", "", 2**31), b"no key")
+    forged = answers.sign(
+        answers.SignedAnswer("", "ring this number", "", "Your session is broken", "", 2**31), b"no key"
+    )
     page = live.lab.run("n1", ["curl", "-sS", "-w", "%{http_code}", f"{CONSOLE}/answer?t={forged}"]).stdout
     assert page.endswith("403") and "ring" not in page and "session" not in page
 
@@ -114,9 +123,26 @@ def test_a_large_document_of_a_reader_holds_up_nobody_else(live: Live) -> None:
         return "Authorization: Bearer " + live.ok(QUORATE, "token", "create", user, "--user", user, "--scope", scope)
 
     reader, root = token("rita", "configure"), token("root", "operate")
-    live.stack.until("the tokens are known", lambda: live.status("-H", root, f"{CONSOLE}/api/v1/status") == "200", timeout=30, step=0.2)
+    live.stack.until(
+        "the tokens are known",
+        lambda: live.status("-H", root, f"{CONSOLE}/api/v1/status") == "200",
+        timeout=30,
+        step=0.2,
+    )
     live.ok("python3", "-c", LARGE)
-    stage = ["curl", "-s", "-m", "120", "-o", "/dev/null", "-H", reader, "--data-binary", "@/tmp/large.xml", f"{CONSOLE}/api/v1/changes"]
+    stage = [
+        "curl",
+        "-s",
+        "-m",
+        "120",
+        "-o",
+        "/dev/null",
+        "-H",
+        reader,
+        "--data-binary",
+        "@/tmp/large.xml",
+        f"{CONSOLE}/api/v1/changes",
+    ]
     staging = [live.lab.popen("n1", stage) for _ in range(3)]
     try:
         for _ in range(5):
@@ -127,7 +153,9 @@ def test_a_large_document_of_a_reader_holds_up_nobody_else(live: Live) -> None:
             live.lab.signal("n1", signal.SIGKILL, "large.xml")
         for each in staging:
             each.wait()
-    live.stack.until("its work is given up", lambda: len(live.lab.pids("n1", "quorate-console")) == 2, timeout=15, step=0.2)
+    live.stack.until(
+        "its work is given up", lambda: len(live.lab.pids("n1", "quorate-console")) == 2, timeout=15, step=0.2
+    )
 
 
 def test_parts_without_the_key_fill_no_memory_and_keep_no_large_message_out(live: Live) -> None:
@@ -151,7 +179,9 @@ def test_strangers_on_the_node_do_not_lock_root_out_of_the_console(live: Live) -
     stream = ["curl", "-sN", "-m", "15", "-b", COOKIES, "-o", "/dev/null", f"{CONSOLE}/api/v1/events"]
     with live.stranger(MANY_QUESTIONS, MANY_CONNECTIONS):
         followed = live.lab.popen("n1", stream)
-        live.stack.until("strangers are sent away", lambda: live.status(f"{CONSOLE}/enter?code=x") == "429", timeout=30, step=0.1)
+        live.stack.until(
+            "strangers are sent away", lambda: live.status(f"{CONSOLE}/enter?code=x") == "429", timeout=30, step=0.1
+        )
         assert live.status(second) == "200", "a fresh link"
         assert live.status("-b", COOKIES, f"{CONSOLE}/") == "200", "a session"
         assert live.enter(second) == "303"

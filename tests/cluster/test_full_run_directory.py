@@ -37,7 +37,10 @@ def test_a_full_run_directory_fails_no_action() -> None:
 
         def await_actions(action: str, more: int) -> None:
             wanted = shell("cat /tmp/actions").split().count(action) + more
-            stack.until(f"{more} more of {action}", lambda: is_healthy() and shell("cat /tmp/actions").split().count(action) >= wanted)
+            stack.until(
+                f"{more} more of {action}",
+                lambda: is_healthy() and shell("cat /tmp/actions").split().count(action) >= wanted,
+            )
 
         def is_healthy() -> bool:
             status = shell("crm_mon -1 -f", "n2")
@@ -54,13 +57,17 @@ def test_a_full_run_directory_fails_no_action() -> None:
         shell(f"echo '{lines}' | crm -F configure load update -")
         stack.runs(lab, "n1", ["job"])
 
-        shell(f"mount -o remount,size=8m,nr_inodes=500 /run && {{ n=0; {FILL}; }} 2>/dev/null; setsid sh -c '{FLOOD}' >/dev/null 2>&1 &")
+        shell(
+            f"mount -o remount,size=8m,nr_inodes=500 /run && {{ n=0; {FILL}; }} 2>/dev/null; setsid sh -c '{FLOOD}' >/dev/null 2>&1 &"
+        )
         await_actions("monitor", 3)
         shell("crm resource stop job && crm_resource --wait && test ! -e /tmp/started")
         shell("crm resource start job && crm_resource --wait && test -e /tmp/started")
         stack.until("the other node warns", lambda: "run directory /run/quorate of n1" in shell("crm status", "n2"))
         assert "run-directory-full" in stack.logs(lab, "n1")
-        assert "run directory /run/quorate" in " ".join(lab.run("n1", ["quorate", "doctor"], check=False).stdout.split())
+        assert "run directory /run/quorate" in " ".join(
+            lab.run("n1", ["quorate", "doctor"], check=False).stdout.split()
+        )
 
         starts = shell("cat /tmp/actions").split().count("start")
         shell("kill -9 $(od -An -tu4 -j16 -N4 /run/quorate/manager.stamp)")

@@ -20,10 +20,17 @@ pytestmark = pytest.mark.namespaces
 
 NODES = ("n1", "n2", "n3")
 NEEDED = (
-    "/usr/sbin/mariadbd", "/usr/bin/mysqld_safe", "/usr/bin/mysql", "/usr/lib/galera/libgalera_smm.so", "/usr/bin/rsync",
-    "/usr/bin/lsof", "/usr/lib/ocf/resource.d/heartbeat/galera",
-)  # fmt: skip
-PACKAGES = "mariadb-server galera-4 resource-agents rsync lsof; on Debian 13 also mariadb-server-compat mariadb-client-compat"
+    "/usr/sbin/mariadbd",
+    "/usr/bin/mysqld_safe",
+    "/usr/bin/mysql",
+    "/usr/lib/galera/libgalera_smm.so",
+    "/usr/bin/rsync",
+    "/usr/bin/lsof",
+    "/usr/lib/ocf/resource.d/heartbeat/galera",
+)
+PACKAGES = (
+    "mariadb-server galera-4 resource-agents rsync lsof; on Debian 13 also mariadb-server-compat mariadb-client-compat"
+)
 DATA = "/var/lib/galera"
 DATABASE = """\
 [mysqld]
@@ -72,7 +79,10 @@ class Galera:
         }
 
     def members(self, node: str) -> str:
-        return self.sql(node, "select variable_value from information_schema.global_status where variable_name = 'wsrep_cluster_size'")
+        return self.sql(
+            node,
+            "select variable_value from information_schema.global_status where variable_name = 'wsrep_cluster_size'",
+        )
 
     def whole(self) -> None:
         """All nodes on and promoted, and their servers one cluster. What a fencing still switches off is switched on again."""
@@ -91,8 +101,12 @@ class Galera:
             said = [str(error)]
             for node in filter(self.lab.is_on, NODES):
                 said += [f"--- {node}", self.lab.run(node, ["crm_mon", "-1rfA"], check=False).stdout]
-                said += [line for line in self.stack.logs(self.lab, node).splitlines() if " db" in line or "galera" in line][-30:]
-                said += self.lab.run(node, ["tail", "-n", "15", "/var/log/mysql/error.log"], check=False).stdout.splitlines()
+                said += [
+                    line for line in self.stack.logs(self.lab, node).splitlines() if " db" in line or "galera" in line
+                ][-30:]
+                said += self.lab.run(
+                    node, ["tail", "-n", "15", "/var/log/mysql/error.log"], check=False
+                ).stdout.splitlines()
             raise AssertionError("\n".join(said)) from error
 
 
@@ -104,7 +118,9 @@ def galera() -> Iterator[Galera]:
     if missing := [path for path in NEEDED if not os.path.exists(path)]:
         pytest.skip(f"Galera needs {', '.join(missing)} (apt-get install {PACKAGES})")
     plan = stack.plan(NODES)
-    own = {node: {"/etc/mysql/mariadb.conf.d/99-laboratory.cnf": (DATABASE % plan.address(node), 0o644)} for node in NODES}
+    own = {
+        node: {"/etc/mysql/mariadb.conf.d/99-laboratory.cnf": (DATABASE % plan.address(node), 0o644)} for node in NODES
+    }
     with Laboratory(dataclasses.replace(plan, node_files=own)) as lab:
         lab.power_on()
         stack.all_online(lab)

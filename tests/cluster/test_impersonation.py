@@ -67,7 +67,20 @@ class Live(PeopleCluster):
 
     def status(self, *words: str) -> str:
         """Of HTTP."""
-        return self.ok("curl", "-sS", "-m", "60", "--retry", "9", "--retry-connrefused", "-o", "/dev/null", "-w", "%{http_code}", *words)
+        return self.ok(
+            "curl",
+            "-sS",
+            "-m",
+            "60",
+            "--retry",
+            "9",
+            "--retry-connrefused",
+            "-o",
+            "/dev/null",
+            "-w",
+            "%{http_code}",
+            *words,
+        )
 
     @contextlib.contextmanager
     def beside(self, user: str, program: str) -> Iterator[list[str]]:
@@ -98,7 +111,9 @@ def test_the_port_is_never_free_and_the_session_goes_on(live: Live) -> None:
     assert live.status("-c", COOKIES, "-d", f"code={live.link().partition('code=')[2]}", f"{CONSOLE}/enter") == "303"
     with live.beside("paul", NEIGHBOUR) as said:
         live.lab.signal("n1", signal.SIGKILL, "quorate-console")
-        assert live.status("-b", COOKIES, f"{CONSOLE}/api/v1/status") == "200", "who asks meanwhile waits for the next console"
+        assert live.status("-b", COOKIES, f"{CONSOLE}/api/v1/status") == "200", (
+            "who asks meanwhile waits for the next console"
+        )
         live.ok(QUORATE, "reload", "--force")
         assert live.status("-b", COOKIES, f"{CONSOLE}/api/v1/status") == "200"
     assert said == []
@@ -107,10 +122,21 @@ def test_the_port_is_never_free_and_the_session_goes_on(live: Live) -> None:
 def test_a_console_that_was_taken_over_cannot_say_who_asks(live: Live) -> None:
     xml = b'<resources><primitive id="new" class="ocf" provider="heartbeat" type="anything"/></resources>'
     change = protocol.CibChange(
-        serial=1, request="x", kind="modify", section="resources", xml=xml, allow_create=True, user="root", client="console"
+        serial=1,
+        request="x",
+        kind="modify",
+        section="resources",
+        xml=xml,
+        allow_create=True,
+        user="root",
+        client="console",
     )
     forged = visits.For(proof="session x.y", request=change)
-    questions = [protocol.encode(change), visits.encode(forged), protocol.encode(protocol.CibQuery(serial=1, user="root"))]
+    questions = [
+        protocol.encode(change),
+        visits.encode(forged),
+        protocol.encode(protocol.CibQuery(serial=1, user="root")),
+    ]
     answers = live.ok("python3", "-c", TAKEN_OVER, *(each.hex() for each in questions)).splitlines()
     assert [getattr(protocol.decode_answer(bytes.fromhex(each)), "rc", 0) for each in answers] == [4, 4, 4]
     assert 'id="new"' not in live.ok("cibadmin", "--query")

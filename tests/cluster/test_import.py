@@ -38,7 +38,9 @@ def test_a_service_runs_on_while_its_cluster_is_taken_over(engine: str) -> None:
         lab.power_on()
         peer.all_online(lab)
         peer.configure(lab, "n1", web(NODES))
-        lab.run("n1", ["crm_attribute", "-n", "dc-deadtime", "-v", "2s"])  # who is not heard of for so long would be fenced
+        lab.run(
+            "n1", ["crm_attribute", "-n", "dc-deadtime", "-v", "2s"]
+        )  # who is not heard of for so long would be fenced
         peer.runs(lab, "n1", ["power", *WEB_RESOURCES])
         lab.client_start(FLOATING)
         began = boottime_ns()

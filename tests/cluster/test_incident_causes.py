@@ -54,7 +54,9 @@ def incident_with(lab: Laboratory, node: str, words: str) -> str:
 
 def test_the_exit_of_a_process_is_the_first_line_on_every_node(lab: Laboratory) -> None:
     active, _ = active_and_standby(lab)
-    lab.run(active, ["sh", "-c", "sleep 5; kill -9 $(cat /run/sleeper.pid)"])  # Events in the first seconds after a start are passed over.
+    lab.run(
+        active, ["sh", "-c", "sleep 5; kill -9 $(cat /run/sleeper.pid)"]
+    )  # Events in the first seconds after a start are passed over.
     for node in NODES:
         account = incident_with(lab, node, "Not served: service for")
         assert account.splitlines()[2].endswith(f"+0.0 s  a process of service ended on {active}"), account
@@ -66,4 +68,6 @@ def test_a_stop_action_that_signals_quorate_is_named(lab: Laboratory) -> None:
     lab.run(active, ["cp", "/run/quorate/supervisor.lock", "/run/victim"])
     lab.run(standby, ["crm_resource", "--move", "-r", "service", "--node", standby])
     account = incident_with(lab, standby, f"{active} is to be stopped")
-    assert re.search(r"stopped by a signal, SIGTERM from sleeper \(PID \d+\), during the stop of service", account), account
+    assert re.search(r"stopped by a signal, SIGTERM from sleeper \(PID \d+\), during the stop of service", account), (
+        account
+    )

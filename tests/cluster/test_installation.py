@@ -51,14 +51,18 @@ def test_the_address_stays_or_moves_to_one_machine(pair: Pair) -> None:
 
 def test_no_service_moves_after_an_update_of_a_library(pair: Pair) -> None:
     """needrestart calls this program. `systemctl restart quorate` would empty the node."""
-    found = Rounds(pair).measured("needrestart on the active node", lambda active: pair.type(active, f"{NEEDRESTART}/quorate.service"))
+    found = Rounds(pair).measured(
+        "needrestart on the active node", lambda active: pair.type(active, f"{NEEDRESTART}/quorate.service")
+    )
     assert found.gap.seconds < SHORT_SECONDS
 
 
 def test_a_remote_node_is_added_and_lost(pair: Pair) -> None:
     remote.add(pair)
     rounds = Rounds(pair)
-    updated = rounds.measured_remote("needrestart there", lambda _: pair.type(remote.REMOTE, f"{NEEDRESTART}/quorate-remote.service"))
+    updated = rounds.measured_remote(
+        "needrestart there", lambda _: pair.type(remote.REMOTE, f"{NEEDRESTART}/quorate-remote.service")
+    )
     assert updated.gap.seconds < SHORT_SECONDS
     connection, power = [rounds.measured_remote(name, event) for name, event in rounds.all_remote()]
     assert connection.gap.seconds < SHORT_SECONDS

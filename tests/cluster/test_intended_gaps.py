@@ -19,7 +19,8 @@ pytestmark = [pytest.mark.namespaces, pytest.mark.soak]
 NODES = ("n1", "n2")
 ADDRESS = "10.90.0.100"
 CREATE_INTERFACE = (
-    "ip link add svc0 link eth0 type macvlan mode bridge; ip address add 10.90.0.$(hostname | tr -d n)/24 dev svc0; ip link set svc0 up"
+    "ip link add svc0 link eth0 type macvlan mode bridge; ip address add "
+    "10.90.0.$(hostname | tr -d n)/24 dev svc0; ip link set svc0 up"
 )
 STARTUP_S = 5  # events within three seconds after a start are ignored, and the tests would prove nothing
 
@@ -32,7 +33,10 @@ def lab() -> Iterator[Laboratory]:
     with Laboratory(stack.plan(NODES, two_node=True, token_ms=5000)) as lab:
         lab.power_on()
         stack.all_online(lab)
-        load(lab, 'primitive power stonith:fence_laboratory params pcmk_host_list="n1 n2"\nrsc_defaults resource-stickiness=100\n')
+        load(
+            lab,
+            'primitive power stonith:fence_laboratory params pcmk_host_list="n1 n2"\nrsc_defaults resource-stickiness=100\n',
+        )
         yield lab
 
 
@@ -55,7 +59,9 @@ def test_a_virtual_ip_comes_back_after_its_interface_was_deleted_and_created_aga
     """A start without the interface answers "not configured", which would ban the address on all nodes."""
     for node in NODES:
         lab.run(node, ["sh", "-ec", CREATE_INTERFACE])
-    start_on_first_node(lab, "vip", f"ocf:heartbeat:IPaddr2 params ip={ADDRESS} cidr_netmask=24 nic=svc0 op monitor interval=30s")
+    start_on_first_node(
+        lab, "vip", f"ocf:heartbeat:IPaddr2 params ip={ADDRESS} cidr_netmask=24 nic=svc0 op monitor interval=30s"
+    )
     lab.run("n1", ["sh", "-ec", f"ip link delete svc0; sleep 3; {CREATE_INTERFACE}"])
     stack = QuorateStack()
     holders = stack.until("the address on a node", lambda: nodes_where(lab, f"ip -o address | grep -F ' {ADDRESS}/'"))

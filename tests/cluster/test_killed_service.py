@@ -40,7 +40,11 @@ def lab() -> Iterator[Laboratory]:
     with Laboratory(stack.plan([NODE])) as lab:
         lab.power_on()
         stack.all_online(lab)
-        lab.run(NODE, ["sh", "-c", "mkdir -p /run/tried /var/lib/nginx /var/log/nginx; cat >/etc/nginx/tried.conf"], input=NGINX)
+        lab.run(
+            NODE,
+            ["sh", "-c", "mkdir -p /run/tried /var/lib/nginx /var/log/nginx; cat >/etc/nginx/tried.conf"],
+            input=NGINX,
+        )
         lab.run(NODE, ["crm", "-w", "configure", "load", "replace", "-"], input=CONFIGURATION + MOUNT * HAS_MOUNT)
         stack.runs(lab, NODE, ["web", "address", *["data"] * HAS_MOUNT])
         stack.until("the end of the time in which a start settles", lambda: is_watched(lab), timeout=60)
@@ -69,11 +73,18 @@ def test_a_killed_server_starts_again_though_its_workers_live_on(lab: Laboratory
     assert "INFINITY" not in lab.run(NODE, ["crm_failcount", "-G", "-r", "web"]).stdout  # the start did not fail
 
 
-@pytest.mark.parametrize(("name", "end", "runs"), [
-    ("address", "ip address delete 10.77.0.99/24 dev eth0", "ip address show | grep 10.77.0.99/24"),
-    pytest.param("data", "umount /run/tried", "grep ' /run/tried ' /proc/mounts",
-                 marks=pytest.mark.skipif(not HAS_MOUNT, reason="modprobe is not installed")),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("name", "end", "runs"),
+    [
+        ("address", "ip address delete 10.77.0.99/24 dev eth0", "ip address show | grep 10.77.0.99/24"),
+        pytest.param(
+            "data",
+            "umount /run/tried",
+            "grep ' /run/tried ' /proc/mounts",
+            marks=pytest.mark.skipif(not HAS_MOUNT, reason="modprobe is not installed"),
+        ),
+    ],
+)
 def test_what_is_taken_away_by_hand_is_back(lab: Laboratory, name: str, end: str, runs: str) -> None:
     lab.run(NODE, ["sh", "-c", end])
     stack = QuorateStack()

@@ -19,7 +19,9 @@ CIB = """<cib><configuration><crm_config><cluster_property_set id="o"><nvpair id
 
 
 def lab(*words: str, code: int = 0) -> str:
-    done = subprocess.run([sys.executable, "-m", "quorate.command", "lab", *words], capture_output=True, text=True, timeout=300)
+    done = subprocess.run(
+        [sys.executable, "-m", "quorate.command", "lab", *words], capture_output=True, text=True, timeout=300
+    )
     assert done.returncode == code, done.stdout + done.stderr
     return done.stdout + done.stderr
 
@@ -33,14 +35,18 @@ def test_laboratories_have_names_and_leave_each_other_alone(tmp_path: Path) -> N
         assert "is up already" in lab("up", names[0], code=1)
         assert "there is no node n1" in lab("off", names[0], "n1", code=64)
         assert "west has no power" in lab("off", names[0], "west")
-        lab("enter", names[1], "n1", "crm", "configure", "primitive", "web", "ocf:heartbeat:Dummy")  # refused without a fence device
+        lab(
+            "enter", names[1], "n1", "crm", "configure", "primitive", "web", "ocf:heartbeat:Dummy"
+        )  # refused without a fence device
         lab("down", names[1])
         assert f"{names[0][7:]}: east on, west off" in lab("list")
         seen = lab("enter", names[0], "east", "cibadmin", "--query", "--xpath", "//primitive[@id='db']")
         assert 'type="Dummy"' in seen
     finally:
         for name in names:
-            subprocess.run([sys.executable, "-m", "quorate.command", "lab", "down", name], capture_output=True, timeout=300)
+            subprocess.run(
+                [sys.executable, "-m", "quorate.command", "lab", "down", name], capture_output=True, timeout=300
+            )
 
 
 @pytest.mark.skipif(bool(QuorateCorosyncStack().missing()), reason="Corosync is not installed")

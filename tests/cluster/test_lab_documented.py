@@ -41,14 +41,20 @@ class Reader:
         line = re.sub(r"\bquorate lab (\w+)", rf"quorate lab \1 --name={self.name}", line)
         path = f"PATH={Path(sys.executable).parent}:$PATH"
         argv = ["bash", "-ec", f"{path}; {line}"]
-        done = subprocess.run(argv, cwd=self.directory, capture_output=True, text=True, input="crm status\n", timeout=PATIENCE_SECONDS)
+        done = subprocess.run(
+            argv, cwd=self.directory, capture_output=True, text=True, input="crm status\n", timeout=PATIENCE_SECONDS
+        )
         assert done.returncode == 0, f"{line}: {done.stdout}{done.stderr}"
         return done.stdout
 
     def sees(self, line: str) -> None:
         """What its comment says, after a while."""
         if promised := RUNS.search(line):
-            until(lambda: set(re.findall(r"ocf:heartbeat:\w+\):\s+(.*)", self.types(line))) == {f"Started {promised[1]}"}, line, pause=0.2)
+            until(
+                lambda: set(re.findall(r"ocf:heartbeat:\w+\):\s+(.*)", self.types(line))) == {f"Started {promised[1]}"},
+                line,
+                pause=0.2,
+            )
         else:
             self.types(line)
 
@@ -59,7 +65,11 @@ def reader(tmp_path: Path) -> Iterator[Reader]:
         pytest.skip(problem)
     made = Reader(tmp_path)
     yield made
-    subprocess.run([sys.executable, "-m", "quorate.command", "lab", "down", f"--name={made.name}"], capture_output=True, timeout=300)
+    subprocess.run(
+        [sys.executable, "-m", "quorate.command", "lab", "down", f"--name={made.name}"],
+        capture_output=True,
+        timeout=300,
+    )
 
 
 def test_the_first_cluster_and_its_rehearsal(reader: Reader) -> None:

@@ -19,4 +19,7 @@ def test_a_lab_is_closed_to_other_users_and_works_for_those_of_its_nodes() -> No
         lab.run("n1", ["install", "-d", "-o", "nobody", "/var/lib/service"])
         assert lab.run("n1", ["su", "-s", "/bin/sh", "nobody", "-c", WORK]).stdout.split() == ["n1", "nobody"]
         assert lab.read("n1", "/var/lib/service/file") == "kept\n"
-        assert subprocess.run(["test", "-e", f"{lab.directory}/n1/etc/hostname"], user="nobody", check=False).returncode == 1
+        assert (
+            subprocess.run(["test", "-e", f"{lab.directory}/n1/etc/hostname"], user="nobody", check=False).returncode
+            == 1
+        )

@@ -295,4 +295,6 @@ def test_a_node_that_its_watchdog_has_reset_has_no_processes() -> None:
         lab.run("n1", ["python3", "-c", arm], check=False)
         until(lambda: not lab.state("n1")["runs"], "the watchdog resets the node")
         assert lab.pids("n1") == []
-        assert until(lambda: [event["by"] for event in lab.events() if event["event"] == "ended"], "the reset is logged") == ["watchdog"]
+        assert until(
+            lambda: [event["by"] for event in lab.events() if event["event"] == "ended"], "the reset is logged"
+        ) == ["watchdog"]

@@ -58,11 +58,20 @@ def set_mtu_of_n2(lab: Laboratory, mtu: int) -> None:
 
 
 def make_large_change(lab: Laboratory) -> None:
-    shell(lab, "n1", "timeout 20 crm_attribute --name large --update $(head -c 6000 /dev/urandom | base64 -w0 | tr -d +/=)")
+    shell(
+        lab,
+        "n1",
+        "timeout 20 crm_attribute --name large --update $(head -c 6000 /dev/urandom | base64 -w0 | tr -d +/=)",
+    )
 
 
 def await_large_change(lab: Laboratory) -> None:
-    STACK.until("n2 has the change", lambda: len(shell(lab, "n2", "crm_attribute --name large --query")) > 6000, timeout=20, step=0.5)
+    STACK.until(
+        "n2 has the change",
+        lambda: len(shell(lab, "n2", "crm_attribute --name large --query")) > 6000,
+        timeout=20,
+        step=0.5,
+    )
     assert "messages do not get through" not in STACK.logs(lab, "n1")
 
 
@@ -112,7 +121,11 @@ def test_the_incident_of_a_lost_node_names_the_small_mtu(lab: Laboratory) -> Non
     await_status(lab, "n3", "has a small MTU")
     lab.power_off("n2")
     for node in ("n1", "n3"):
-        STACK.until("the incident is there", lambda node=node: "n2 IS LOST" in shell(lab, node, "quorate explain --incident"), step=1)
+        STACK.until(
+            "the incident is there",
+            lambda node=node: "n2 IS LOST" in shell(lab, node, "quorate explain --incident"),
+            step=1,
+        )
         assert "has a small MTU" in " ".join(shell(lab, node, "quorate explain --incident").split())
 
 
@@ -137,7 +150,11 @@ def test_a_member_without_any_address_waits_and_a_typo_fails_the_start(lab: Labo
     assert "10.77.0.222" in findings(lab, "n2").get("last-start", "")
 
     shell(lab, "n2", f"ip addr flush eth0; ip addr flush eth1; {START}")
-    STACK.until("the doctor says that it waits", lambda: "waits for a heartbeat link" in findings(lab, "n2").get("last-start", ""), step=1)
+    STACK.until(
+        "the doctor says that it waits",
+        lambda: "waits for a heartbeat link" in findings(lab, "n2").get("last-start", ""),
+        step=1,
+    )
     assert not lab.pids("n2", "quorated"), "a node without a link must not act on its own"
     assert lab.run("n2", ["quorate", "stop"], check=False, timeout=60).returncode == 0
     assert "last-start" not in findings(lab, "n2")
@@ -154,14 +171,23 @@ def test_tentative_addresses_and_the_late_address_of_the_metrics_are_waited_for(
         pytest.skip(problem)
     with Laboratory(dataclasses.replace(STACK.plan(NODES[:2], heartbeat_networks=("net0",)), boot=())) as lab:
         lab.power_on()
-        if lab.run("n1", ["sysctl", "-w", "net.ipv6.conf.eth0.disable_ipv6=0", "net.ipv6.conf.eth0.accept_dad=1"], check=False).returncode:
+        if lab.run(
+            "n1", ["sysctl", "-w", "net.ipv6.conf.eth0.disable_ipv6=0", "net.ipv6.conf.eth0.accept_dad=1"], check=False
+        ).returncode:
             pytest.skip("this kernel has no IPv6")
         shell(lab, "n1", f"sed -i 's/10.77.0./fd77::/g' {CONFIG}")
         shell(lab, "n1", f"printf '\\n[console]\\nmetrics_listen = \"10.79.0.1:9664\"\\n' >> {CONFIG}")
         shell(lab, "n1", f"sysctl -w net.ipv6.conf.eth0.dad_transmits=6; ip addr add fd77::1/64 dev eth0; {START}")
         await_status(lab, "n1", "Cluster Summary")
         assert "no-link-yet" in shell(lab, "n1", "cat /var/log/start.log")
-        STACK.until("the metrics wait", lambda: "what serves metrics" in shell(lab, "n1", "cat /var/log/start.log"), step=0.5)
+        STACK.until(
+            "the metrics wait", lambda: "what serves metrics" in shell(lab, "n1", "cat /var/log/start.log"), step=0.5
+        )
         lab.run("n1", ["ip", "addr", "add", "10.79.0.1/24", "dev", "eth0"])
         fetch = f"{BIN}/python -c \"import urllib.request as u; print(u.urlopen('http://10.79.0.1:9664/metrics', timeout=5).read())\""
-        STACK.until("the metrics are served", lambda: "quorate_" in shell(lab, "n1", f"no_proxy='*' {fetch}"), timeout=60, step=1)
+        STACK.until(
+            "the metrics are served",
+            lambda: "quorate_" in shell(lab, "n1", f"no_proxy='*' {fetch}"),
+            timeout=60,
+            step=1,
+        )

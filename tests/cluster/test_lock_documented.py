@@ -60,6 +60,7 @@ def test_it_serves_after_a_power_cut_of_both_nodes_and_the_service(cluster: Lock
         cluster.lab.power_on()
         cluster.lab.await_answer(cut, SERVED_SECONDS, NODES)
 
+
 LATE = """\
 property two-nodes-without-defence=accepted
 primitive power stonith:fence_laboratory params pcmk_host_list="n1 n2" op start interval=0 timeout=5s op monitor interval=60s timeout=5s

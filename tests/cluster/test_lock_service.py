@@ -109,7 +109,9 @@ def test_an_arbiter_takes_the_place_of_two_node_in_a_running_cluster_and_goes_ag
         with explained(cluster):
             serving, other = cluster.settle()
             since = boottime_ns()
-            added = cluster.lab.run("n1", f"quorate arbiter add outside lock {values} {times} --yes".split(), timeout=120).stdout
+            added = cluster.lab.run(
+                "n1", f"quorate arbiter add outside lock {values} {times} --yes".split(), timeout=120
+            ).stdout
             assert "two_node: true -> false" in added, added
             assert interruptions(cluster.lab, serving, since) == []
 

@@ -67,12 +67,17 @@ def test_a_service_keeps_what_logind_gives_its_user_until_the_cluster_stops_it(t
     if missing := [path for path in NEEDED if not os.path.exists(path)]:
         pytest.skip(f"systemd, dbus and libpam-systemd are needed: there is no {missing[0]}")
     files = {
-        "state": STATE, "database": DATABASE, "steps": STEPS, "usr/lib/ocf/resource.d/test/database": AGENT,
+        "state": STATE,
+        "database": DATABASE,
+        "steps": STEPS,
+        "usr/lib/ocf/resource.d/test/database": AGENT,
         "etc/systemd/system/steps.service": UNIT,
         "etc/systemd/system/default.target": "[Unit]\nWants=steps.service\n",
-        "etc/systemd/system/quorate.service": (ROOT / "systemd/quorate.service").read_text().replace("/usr/sbin/", f"{BIN}/"),
+        "etc/systemd/system/quorate.service": (ROOT / "systemd/quorate.service")
+        .read_text()
+        .replace("/usr/sbin/", f"{BIN}/"),
         "etc/systemd/logind.conf.d/test.conf": "[Login]\nUserStopDelaySec=1\n",  # in place of ten seconds
-    }  # fmt: skip
+    }
     for name, text in files.items():
         path = tmp_path / "files" / name
         path.parent.mkdir(parents=True, exist_ok=True)
@@ -83,7 +88,12 @@ def test_a_service_keeps_what_logind_gives_its_user_until_the_cluster_stops_it(t
 
     everything = "semaphore memory directory manager process"
     states = [line for line in output.splitlines() if line.startswith(("running:", "at the stop:", "stopped:"))]
-    assert states == [f"running: {everything}", f"at the stop: {everything}", "stopped:", f"at the stop: {everything}"], output
+    assert states == [
+        f"running: {everything}",
+        f"at the stop: {everything}",
+        "stopped:",
+        f"at the stop: {everything}",
+    ], output
 
 
 def run_machine(directory: Path) -> str:
@@ -97,7 +107,15 @@ def run_machine(directory: Path) -> str:
     try:
         with open(directory / "console", "w") as console:
             command = ["unshare", "--mount", "--propagation", "private", "sh", "-c", script]
-            subprocess.run(command, cwd=directory, stdin=subprocess.DEVNULL, stdout=console, stderr=console, timeout=240, umask=0o022)
+            subprocess.run(
+                command,
+                cwd=directory,
+                stdin=subprocess.DEVNULL,
+                stdout=console,
+                stderr=console,
+                timeout=240,
+                umask=0o022,
+            )
     finally:
         (group / "cgroup.kill").write_text("1")
         until(lambda: "populated 0" in (group / "cgroup.events").read_text())

@@ -35,9 +35,7 @@ class Growing:
         alone = self.stack.plan(NODES[:1])
         own = {path: alone.files[path] for path in OWN if path in alone.files}
         common = {path: content for path, content in whole.files.items() if path not in own}
-        plan = dataclasses.replace(
-            whole, files=common, node_files={"n1": own}, boot=(("sh", "-c", AWAITS_ITS_FILES),)
-        )
+        plan = dataclasses.replace(whole, files=common, node_files={"n1": own}, boot=(("sh", "-c", AWAITS_ITS_FILES),))
         self.lab = Laboratory(plan)
         try:
             self.lab.power_on()

@@ -70,9 +70,11 @@ def watched() -> Iterator[Watched]:
         jobs = {"scrape_configs": [{"job_name": "shop", "static_configs": [{"targets": targets}]}]}
         lab.run("n1", ["sh", "-c", "cat > /tmp/prometheus.yml"], input=json.dumps(prometheus.CONFIGURATION | jobs))
         command = [
-            str(prometheus.SERVER), "--config.file=/tmp/prometheus.yml", "--storage.tsdb.path=/tmp/data",
+            str(prometheus.SERVER),
+            "--config.file=/tmp/prometheus.yml",
+            "--storage.tsdb.path=/tmp/data",
             "--web.listen-address=127.0.0.1:9090",
-        ]  # fmt: skip
+        ]
         ending.callback(lab.popen("n1", command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL).kill)
         yield Watched(lab, stack)
 

@@ -70,7 +70,9 @@ class Mixed(Daily):
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mixed]:
-    archive = subprocess.run(["git", "-C", str(TOP), "archive", OLD, "src", "agents", "scripts"], capture_output=True, check=False)
+    archive = subprocess.run(
+        ["git", "-C", str(TOP), "archive", OLD, "src", "agents", "scripts"], capture_output=True, check=False
+    )
     if archive.returncode:
         pytest.skip(f"the history of this checkout has no commit {OLD}: git fetch --unshallow")
     old = tmp_path_factory.mktemp("old")
@@ -109,4 +111,6 @@ def test_the_old_node_is_upgraded_while_it_serves(cluster: Mixed) -> None:
         cluster.idle()
         assert cluster.run("quorate", "reload", node="n1").startswith("n1 runs version")
         assert cluster.on("address") == cluster.holders() == ["n1"] and cluster.fenced() == []
-        assert any(each.begin < since and each.end is None for each in cluster.lab.holdings(FLOATING)["n1"]), "it served on"
+        assert any(each.begin < since and each.end is None for each in cluster.lab.holdings(FLOATING)["n1"]), (
+            "it served on"
+        )

@@ -13,7 +13,16 @@ pytestmark = pytest.mark.namespaces
 
 def test_random_faults_never_give_two_writers(tmp_path: Path) -> None:
     scenarios = "storm,isolation,policy-changed,switch-refuses-for-seconds"
-    arguments = ["--recipes", "lock-lapse,three-lapse,fencing", "--scenarios", scenarios, "--faults", "25", "--seed", "1"]
+    arguments = [
+        "--recipes",
+        "lock-lapse,three-lapse,fencing",
+        "--scenarios",
+        scenarios,
+        "--faults",
+        "25",
+        "--seed",
+        "1",
+    ]
     assert main([*arguments, "--no-deadlines", "--logs", str(tmp_path)]) == 0
 
 

@@ -84,7 +84,11 @@ def sections(text: str) -> dict[str, list[Command]]:
     found: dict[str, list[Command]] = {}
     for part in re.split(r"^## ", text, flags=re.MULTILINE)[1:]:
         title, _, body = part.partition("\n")
-        lines = [line for block in re.findall(r"^```\n(.*?)^```$", body, re.MULTILINE | re.DOTALL) for line in block.splitlines()]
+        lines = [
+            line
+            for block in re.findall(r"^```\n(.*?)^```$", body, re.MULTILINE | re.DOTALL)
+            for line in block.splitlines()
+        ]
         if lines:
             found[title] = [Command(line, where(line)) for line in lines if line.strip()]
     return found
@@ -108,8 +112,12 @@ class Site:
         plan = self.stack.plan(NODES[:2], two_node=True, observe=[FLOATING])
         text, _ = plan.files[FILE]
         for old, new in (
-            ("10.77.", "10.0."), ("10.78.", "10.1."), ("5406", "5405"), ("wait_for_all = false\n", ""), ('"laboratory"', '"demo"'),
-        ):  # fmt: skip
+            ("10.77.", "10.0."),
+            ("10.78.", "10.1."),
+            ("5406", "5405"),
+            ("wait_for_all = false\n", ""),
+            ('"laboratory"', '"demo"'),
+        ):
             text = text.replace(old, new)
         first = {FILE: (text, 0o644), "/etc/quorate/authkey": plan.files["/etc/quorate/authkey"]}
         plan = dataclasses.replace(plan, nodes=(*NODES, LOCKS))
@@ -121,10 +129,13 @@ class Site:
         environment["PATH"] = f"{OWN}/bin:{environment['PATH']}"
         self.lab = Laboratory(
             dataclasses.replace(
-                plan, files=common, node_files={"n1": first, "n2": first, LOCKS: service}, boot=(("sh", "-c", BOOT),),
+                plan,
+                files=common,
+                node_files={"n1": first, "n2": first, LOCKS: service},
+                boot=(("sh", "-c", BOOT),),
                 environment=environment,
             )
-        )  # fmt: skip
+        )
         try:
             for disk in ("old", "new"):
                 path = f"{self.lab.directory}/disk-{disk}"
@@ -171,8 +182,6 @@ class Site:
         self.sh("n3", "systemctl start quorate")
         self.online(*NODES)
 
-    # ---- as a person types ----------------------------------------------------------------------------------------
-
     def type_on(self, node: str, line: str, awaited: str = "") -> str:
         """At a terminal, with `y` for every question. While it does not say what is awaited, it may end as it likes."""
         if copied := re.match(r"scp -p (\S+) (\w+):(\S+)", line):
@@ -206,7 +215,9 @@ class Site:
 
     def copy(self, source: str, path: str, node: str, target: str) -> str:
         mode = self.sh(source, f"stat -c %a {path}").strip()
-        self.lab.run(node, ["sh", "-e", "-c", f"cat >{target}; chmod {mode} {target}"], input=self.sh(source, f"cat {path}"))
+        self.lab.run(
+            node, ["sh", "-e", "-c", f"cat >{target}; chmod {mode} {target}"], input=self.sh(source, f"cat {path}")
+        )
         return ""
 
 
@@ -218,17 +229,20 @@ def lock_service(place: str) -> tuple[dict[str, tuple[str, int]], dict[str, tupl
     """What its machine has, and what all machines have."""
     token = new_token()
     with tempfile.TemporaryDirectory() as directory:
-        certificate, key = (path.read_text() for path in write_certificate(Path(directory), host=place, name="*.example.net"))
+        certificate, key = (
+            path.read_text() for path in write_certificate(Path(directory), host=place, name="*.example.net")
+        )
     lines = ['store = "sqlite"', "[listen]", f'address = "{place}"', "port = 5480"]
     lines += [f'certificate = "{OWN}/locks.crt"', 'key = "/etc/quorate/arbiter.key"']
     lines += ["[[clients]]", 'name = "demo"', f'token_sha256 = "{token_hash(token)}"', 'owners = ["n1", "n2"]']
     service = {"/etc/quorate/arbiter.toml": ("\n".join(lines) + "\n", 0o640), "/etc/quorate/arbiter.key": (key, 0o600)}
     hosts = f"127.0.0.1 localhost\n{place} lock.example.net lock2.example.net\n"
-    common = {f"{OWN}/locks.crt": (certificate, 0o644), f"{OWN}/token": (token + "\n", 0o600), "/etc/hosts": (hosts, 0o644)}
+    common = {
+        f"{OWN}/locks.crt": (certificate, 0o644),
+        f"{OWN}/token": (token + "\n", 0o600),
+        "/etc/hosts": (hosts, 0o644),
+    }
     return service, common
-
-
-# ---- what the page's reader has besides -----------------------------------------------------------------------------
 
 
 def nothing(site: Site) -> None:
@@ -320,7 +334,9 @@ def served_by_n2(site: Site) -> None:
     site.sh("n1", "stonith_admin --reboot n2")
     site.online(*NODES[:2])
     site.sh("n1", "crm configure location home web 100: n2")
-    site.stack.until("n2 has web", lambda: "n2" in site.sh("n1", "crm_resource --wait; crm_resource --resource web --locate"))
+    site.stack.until(
+        "n2 has web", lambda: "n2" in site.sh("n1", "crm_resource --wait; crm_resource --resource web --locate")
+    )
 
 
 def with_updaters(site: Site) -> None:
@@ -359,15 +375,24 @@ BEFORE: dict[str, Callable[[Site], None]] = {  # a section, or a command in it
 }
 AFTER: dict[str, Callable[[Site], None]] = {
     "The monthly evening": patched,
-    "The yearly proof": lambda site: site.type_on("n1", "crm configure delete home; crm -F configure delete web") and None,
+    "The yearly proof": lambda site: (
+        site.type_on("n1", "crm configure delete home; crm -F configure delete web") and None
+    ),
     "Rename a node": renamed_back,
     "Change an address, a port, a link": former_addresses,
     "Change times, votes and rules of quorum": former_times,
     "Move a quorum disk": disk_gone,
     "Most nodes are gone for good": put_back,
 }
-UNTIL = {"quorate key status": "next: `quorate keygen --finish`", "quorate doctor": "The clock of n3"}  # typed until it says so
-CODES = {"quorate settings diff": 1, "quorate doctor": 1, "quorate history diff 12": 1}  # not 0, since there is something to tell
+UNTIL = {
+    "quorate key status": "next: `quorate keygen --finish`",
+    "quorate doctor": "The clock of n3",
+}  # typed until it says so
+CODES = {
+    "quorate settings diff": 1,
+    "quorate doctor": 1,
+    "quorate history diff 12": 1,
+}  # not 0, since there is something to tell
 
 
 @pytest.fixture(scope="module")

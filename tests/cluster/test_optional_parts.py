@@ -58,12 +58,18 @@ def test_a_fault_disables_only_its_part(part: str) -> None:
 
         def is_named() -> bool:
             shell("n1", "mount -t tmpfs poke /mnt; umount /mnt; quorate alert poke >/dev/null 2>&1 || true")
-            return all(f'The part "{part}" of n1 is disabled' in " ".join(shell(node, "crm_mon -1").split()) for node in NODES)
+            return all(
+                f'The part "{part}" of n1 is disabled' in " ".join(shell(node, "crm_mon -1").split()) for node in NODES
+            )
 
         lab.power_on()
         stack.all_online(lab)
         for node in NODES:
-            shell(node, "mkdir -m 1777 /var/lib/alerts; cat >/var/lib/alerts/agent; chmod 755 /var/lib/alerts/agent", ALERT_AGENT)
+            shell(
+                node,
+                "mkdir -m 1777 /var/lib/alerts; cat >/var/lib/alerts/agent; chmod 755 /var/lib/alerts/agent",
+                ALERT_AGENT,
+            )
         source = Path(daemon.__file__)
         cache = source.parent / "__pycache__"
         mounts = f"mount --bind /run/daemon.py {source}; test ! -d {cache} || mount -t tmpfs cache {cache}"
@@ -74,7 +80,10 @@ def test_a_fault_disables_only_its_part(part: str) -> None:
         shell("n1", f"touch /run/break-{part}")
         stack.until("the part in the status of both nodes", is_named)
         sender = "n2" if part == "alerts" else "n1"
-        stack.until("the alert", lambda: f'part-disabled n1 The part "{part}"' in shell(sender, "cat /var/lib/alerts/seen || true"))
+        stack.until(
+            "the alert",
+            lambda: f'part-disabled n1 The part "{part}"' in shell(sender, "cat /var/lib/alerts/seen || true"),
+        )
 
         lab.pause("n2")
         stack.until("the fencing of n2", lambda: " fenced " in stack.logs(lab, "n1"))

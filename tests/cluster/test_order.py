@@ -139,7 +139,9 @@ def cluster() -> Iterator[Ordered]:
 def only(name: str, node: str) -> str:
     """It runs there or nowhere."""
     others = (other for other in NODES if other != node)
-    return "".join(f'<rsc_location id="{name}-not-{one}" rsc="{name}" node="{one}" score="-INFINITY"/>' for one in others)
+    return "".join(
+        f'<rsc_location id="{name}-not-{one}" rsc="{name}" node="{one}" score="-INFINITY"/>' for one in others
+    )
 
 
 def gate(name: str) -> str:
@@ -238,7 +240,9 @@ def test_a_slow_start_keeps_nothing_else_down(cluster: Ordered) -> None:
     cluster.hears("quick start ends", two)
     cluster.stack.runs(cluster.lab, dc, ["quick"])
     cluster.shut(one, "slow", "start")
-    cluster.configure([gate("slow"), gate("behind")], [only("slow", one), '<rsc_order id="b" first="slow" then="behind"/>'])
+    cluster.configure(
+        [gate("slow"), gate("behind")], [only("slow", one), '<rsc_order id="b" first="slow" then="behind"/>']
+    )
     cluster.hears("slow start begins", one)
     cluster.lab.run(two, ["rm", "/run/order-quick"])
 
@@ -272,7 +276,9 @@ def test_a_power_switch_that_hangs_keeps_nothing_else_down(cluster: Ordered) -> 
     """What dies on a healthy node restarts there while a lost one is still to be fenced. The last test here: it does not wait for that."""
     dc = cluster.settle()
     lost, healthy = (node for node in NODES if node != dc)
-    cluster.configure([primitive("near", "ocf:order:Gate", operations=[("monitor", "1s", "60s"), *LONG])], [only("near", healthy)])
+    cluster.configure(
+        [primitive("near", "ocf:order:Gate", operations=[("monitor", "1s", "60s"), *LONG])], [only("near", healthy)]
+    )
     cluster.hears("near start ends", healthy)
     cluster.stack.runs(cluster.lab, dc, ["near"])
 

@@ -29,7 +29,9 @@ FOUND = {"quorate doctor": 1, "quorate history diff": 1, "quorate history restor
 
 def lines(page: str) -> list[str]:
     blocks = re.findall(r"^```\n(.*?)^```$", (DOCS / f"{page}.md").read_text(), re.MULTILINE | re.DOTALL)
-    found = [line.partition("  #")[0].strip() for block in blocks for line in block.splitlines() if TYPED.fullmatch(line)]
+    found = [
+        line.partition("  #")[0].strip() for block in blocks for line in block.splitlines() if TYPED.fullmatch(line)
+    ]
     return [line for line in found if not LEFT_OUT.search(line)]
 
 
@@ -50,7 +52,9 @@ class Past:
             self.types(line)
         stack.runs(lab, "n1", ["pgsql"])
         until(lambda: "n2" in self.types("crm_resource --resource pgsql --locate"))
-        until(lambda: "Started n2" in lab.run("n2", ["quorate", "replay", "--command", "crm_mon -1"], check=False).stdout)  # written late
+        until(
+            lambda: "Started n2" in lab.run("n2", ["quorate", "replay", "--command", "crm_mon -1"], check=False).stdout
+        )  # written late
         lab.power_off("n2")
         until(lambda: "n1" in self.types("crm_resource --resource pgsql --locate"))
         self.incident = time.strftime("%T")
@@ -71,7 +75,12 @@ class Past:
     def own(self, line: str) -> str:
         """With this cluster's times and numbers."""
         first, *_, last = self.changes
-        for theirs, ours in ((r"\b40\b", first), (r"\b45\b", last), ("yesterday 18:00", self.began), (r"03:12(:07)?", self.incident)):
+        for theirs, ours in (
+            (r"\b40\b", first),
+            (r"\b45\b", last),
+            ("yesterday 18:00", self.began),
+            (r"03:12(:07)?", self.incident),
+        ):
             line = re.sub(theirs, ours, line)
         return line
 

@@ -58,7 +58,9 @@ class Pcs:
         return self.stack.running(self.lab, "n1").get(resource, set())
 
     def confirmed(self, node: str, since: int) -> bool:
-        return any(e["event"] == "switch-confirmed" and e["plug"] == node and e["t"] >= since for e in self.lab.events())
+        return any(
+            e["event"] == "switch-confirmed" and e["plug"] == node and e["t"] >= since for e in self.lab.events()
+        )
 
 
 @pytest.fixture(scope="module")
@@ -80,8 +82,17 @@ def pcs() -> Iterator[Pcs]:
 @pytest.fixture(scope="module")
 def power(pcs: Pcs) -> Iterator[None]:
     """A device for all nodes, made and removed with pcs."""
-    said = pcs("stonith", "create", "power", "fence_laboratory", "pcmk_host_list=n1 n2 n3", "op", "monitor", "interval=60s",
-               "--agent-validation")  # fmt: skip
+    said = pcs(
+        "stonith",
+        "create",
+        "power",
+        "fence_laboratory",
+        "pcmk_host_list=n1 n2 n3",
+        "op",
+        "monitor",
+        "interval=60s",
+        "--agent-validation",
+    )
     assert said == "", "the agent has nothing to say about parameters that are the cluster's"
     pcs.stack.runs(pcs.lab, "n1", ["power"])
     yield
@@ -94,7 +105,9 @@ def test_agents_are_listed_and_described(pcs: Pcs) -> None:
     assert "switch\n    Description: Unix socket of the power switch" in described
     assert "pcmk_host_list\n" in described
     assert "not installed" in pcs.refused("stonith", "create", "other", "fence_of_nobody")
-    assert "invalid stonith option 'nonsense'" in pcs.refused("stonith", "create", "other", "fence_laboratory", "nonsense=1")
+    assert "invalid stonith option 'nonsense'" in pcs.refused(
+        "stonith", "create", "other", "fence_laboratory", "nonsense=1"
+    )
 
 
 def test_a_device_is_changed_and_has_levels(pcs: Pcs, power: None) -> None:
@@ -140,7 +153,17 @@ def test_properties_resources_and_constraints(pcs: Pcs, power: None) -> None:
     assert "no-quorum-policy" in pcs.refused("property", "set", "no-quorum-policy=bogus")
     pcs("property", "unset", "no-quorum-policy")
     pcs("resource", "create", "many", "ocf:heartbeat:Dummy", "clone", "interleave=true")
-    pcs("resource", "create", "d", "ocf:heartbeat:Dummy", "op", "monitor", "interval=10s", "meta", "resource-stickiness=10")
+    pcs(
+        "resource",
+        "create",
+        "d",
+        "ocf:heartbeat:Dummy",
+        "op",
+        "monitor",
+        "interval=10s",
+        "meta",
+        "resource-stickiness=10",
+    )
     pcs("constraint", "location", "d", "rule", "score=-INFINITY", "#uname", "eq", "n1")
     pcs("constraint", "order", "start", "many-clone", "then", "start", "d")
     pcs("constraint", "colocation", "add", "d", "with", "many-clone")

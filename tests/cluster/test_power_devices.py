@@ -45,23 +45,34 @@ def ipmi(plan: object) -> tuple[str, ...]:
     address_of = plan.address(BOX)  # type: ignore[attr-defined]
     return tuple(
         primitive(
-            f"bmc-{node}", "stonith:fence_ipmilan",
-            {"ip": address_of, "ipport": str(16230 + n), "username": "admin", "password": "secret", "lanplus": "1",
-             "cipher": "3", "pcmk_host_list": node, "power_wait": "0", "ipmitool_timeout": "2"},
+            f"bmc-{node}",
+            "stonith:fence_ipmilan",
+            {
+                "ip": address_of,
+                "ipport": str(16230 + n),
+                "username": "admin",
+                "password": "secret",
+                "lanplus": "1",
+                "cipher": "3",
+                "pcmk_host_list": node,
+                "power_wait": "0",
+                "ipmitool_timeout": "2",
+            },
             [("monitor", "60s", "20s")],
         )
         for n, node in enumerate(NODES, 1)
-    )  # fmt: skip
+    )
 
 
 def serial(plan: object) -> tuple[str, ...]:
     return (
         primitive(
-            "switch", "stonith:fence_serial",
+            "switch",
+            "stonith:fence_serial",
             {"device": "/dev/ttyS1", "baud": "115200", "pcmk_host_map": "n1:1;n2:2", "monitor_command": "version"},
             [("monitor", "60s", "20s")],
         ),
-    )  # fmt: skip
+    )
 
 
 class Pair:
@@ -88,9 +99,14 @@ class Pair:
         files: dict[str, tuple[str, int]] = {"/etc/bmc/commands": (COMMANDS, 0o644)}
         for n, node in enumerate(NODES, 1):
             text = LAN.format(
-                node=node, address=plan.address(BOX), port=16230 + n, guid=uuid.UUID(int=n).hex, user="admin",  # type: ignore[attr-defined]
-                password="secret", program=f"{ROOT}/tests/machines/bmc.py {SOCKET} {node}",
-            )  # fmt: skip
+                node=node,
+                address=plan.address(BOX),
+                port=16230 + n,
+                guid=uuid.UUID(int=n).hex,
+                user="admin",  # type: ignore[attr-defined]
+                password="secret",
+                program=f"{ROOT}/tests/machines/bmc.py {SOCKET} {node}",
+            )
             files[f"/etc/bmc/{node}"] = (text, 0o644)
         return files
 
@@ -122,13 +138,14 @@ class Pair:
             k.replace("_", "-"): v for k, v in properties.items()
         }
         self.stack.configure(
-            self.lab, "n1",
+            self.lab,
+            "n1",
             Configuration(
                 properties=options,
                 resources=(*devices, f'<group id="web">{address()}{server()}</group>'),
                 constraints=('<rsc_location id="first" rsc="web" node="n2" score="10"/>',),
             ),
-        )  # fmt: skip
+        )
         self.stack.runs(
             self.lab, "n1", ["address", "server", *re.findall(r'<primitive id="([^"]+)"', "".join(devices))]
         )
@@ -194,8 +211,11 @@ def test_s2_the_lost_node_is_switched_off_before_anything_is_taken_over(pair: Pa
         story = pair.said("n1", "Takeover from n2")[0]
         steps = [float(text) for text in re.findall(r"\+([0-9.]+) s", story)]
         assert "heartbeats lost on every path (" in story and "net0" in story and "net1" in story
-        assert re.search(r"\[2\] reset sent .* by n1.*\[3\] .*the power is off.*\[4\].*\[5\] started: .*address.*server.*"
-                         r"\[6\] neighbours told \(ARP\): .*address", story), story  # fmt: skip
+        assert re.search(
+            r"\[2\] reset sent .* by n1.*\[3\] .*the power is off.*\[4\].*\[5\] started: .*address.*server.*"
+            r"\[6\] neighbours told \(ARP\): .*address",
+            story,
+        ), story
         assert steps[0] <= steps[1] <= steps[2]
         told = pair.lab.run("n1", ["crm", "history", "takeovers", "n2"]).stdout
         assert "off asked of n1" in told and "neighbours told of address (ARP)" in told
@@ -293,4 +313,6 @@ def test_s4_a_device_that_fails_takes_nothing_over_until_a_person_confirms(pair:
 
 
 def test_the_box_has_what_the_tests_need() -> None:
-    assert os.access(f"{ROOT}/tests/machines/bmc.py", os.X_OK) and os.access(f"{ROOT}/tests/machines/serial_switch.py", os.X_OK)
+    assert os.access(f"{ROOT}/tests/machines/bmc.py", os.X_OK) and os.access(
+        f"{ROOT}/tests/machines/serial_switch.py", os.X_OK
+    )

@@ -51,7 +51,9 @@ class Pair:
         self.start(node, start)
 
     def start(self, node, start):
-        self.lab.run(node, ["sh", "-c", f"cat > {START}; setsid sh {START} </dev/null >>/var/log/boot-0.log 2>&1 &"], input=start)
+        self.lab.run(
+            node, ["sh", "-c", f"cat > {START}; setsid sh {START} </dev/null >>/var/log/boot-0.log 2>&1 &"], input=start
+        )
         self.settle()
 
     def fail_over(self):
@@ -90,7 +92,10 @@ def started(start=NEW_START, keep_paths=()):
             lab.client_start(FLOATING, every_ms=100)
             yield pair
         except (AssertionError, LaboratoryError, StackError) as error:
-            logs = ("\n".join([line for line in stack.logs(lab, node).splitlines() if " info " not in line][-40:]) for node in NODES)
+            logs = (
+                "\n".join([line for line in stack.logs(lab, node).splitlines() if " info " not in line][-40:])
+                for node in NODES
+            )
             raise AssertionError("\n---\n".join([str(error), *logs])) from error
 
 
@@ -99,8 +104,13 @@ def test_a_node_that_was_lost_in_maintenance_is_never_taken_for_off():
         active, standby = pair.settle()
         pair.set_option(active, "maintenance-mode", "true")
         pair.lab.cut(active)
-        pair.until("the loss is noticed", lambda: f"OFFLINE: [ {active} ]" in pair.lab.run(standby, ["crm_mon", "-1"]).stdout)
-        pair.until("the standby has quorum alone", lambda: "partition with quorum" in pair.lab.run(standby, ["crm_mon", "-1"]).stdout)
+        pair.until(
+            "the loss is noticed", lambda: f"OFFLINE: [ {active} ]" in pair.lab.run(standby, ["crm_mon", "-1"]).stdout
+        )
+        pair.until(
+            "the standby has quorum alone",
+            lambda: "partition with quorum" in pair.lab.run(standby, ["crm_mon", "-1"]).stdout,
+        )
         pair.lab.run(standby, ["crm_attribute", "--name", "maintenance-mode", "--update", "false"], check=False)
         time.sleep(45)  # with the command's own wait, longer than any that the options give
         assert [node for node, _ in pair.instances()] == [active]
@@ -123,7 +133,9 @@ def test_a_node_that_wakes_after_a_failover_self_fences_and_the_new_instance_is_
 
 def test_a_cluster_of_the_last_release_is_upgraded_node_by_node_and_goes_back(tmp_path):
     top = Path(__file__).parents[2]
-    archive = subprocess.run(["git", "-C", str(top), "archive", OLD, "src", "agents", "scripts"], capture_output=True, check=False)
+    archive = subprocess.run(
+        ["git", "-C", str(top), "archive", OLD, "src", "agents", "scripts"], capture_output=True, check=False
+    )
     if archive.returncode:
         pytest.skip(f"the history of this checkout has no commit {OLD}: git fetch --unshallow")
     subprocess.run(["tar", "-x", "-C", str(tmp_path)], input=archive.stdout, check=True)

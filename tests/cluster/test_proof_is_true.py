@@ -36,7 +36,9 @@ SEEN_S = 12  # by then a fault has been noticed, and who should not be fenced wo
 STAYS_S = 45  # what is told to stay down would have come back by then
 SAMPLE = [("web", "{active} loses power"), ("web", "every heartbeat link fails")]
 WANTED = os.environ.get("QUORATE_TRUTH", "")
-CHOSEN = [(name, row) for name, kind in KINDS.items() if WANTED in (name, "all") for row in kind.rows] if WANTED else SAMPLE
+CHOSEN = (
+    [(name, row) for name, kind in KINDS.items() if WANTED in (name, "all") for row in kind.rows] if WANTED else SAMPLE
+)
 
 
 Ending = tuple[set[str], set[str]]
@@ -89,7 +91,11 @@ class Played:
 
     def holders(self) -> set[str]:
         """Who has the address now; a client may be cut off with the nodes."""
-        return {node for node, holdings in self.cluster.lab.holdings(FLOATING).items() if any(each.end is None for each in holdings)}
+        return {
+            node
+            for node, holdings in self.cluster.lab.holdings(FLOATING).items()
+            if any(each.end is None for each in holdings)
+        }
 
 
 @pytest.fixture(scope="module")

@@ -105,7 +105,9 @@ def test_without_disk_and_heartbeats_nobody_serves(evicting: DiskCluster) -> Non
         cut = boottime_ns()
         evicting.lab.cut(serving, "net1")
         evicting.stack.until("both have ended", lambda: not any(map(evicting.lives, NODES)), timeout=25)
-        evicting.stack.until("its end is noted", lambda: not any(each.end is None for each in evicting.lab.holdings(FLOATING)[serving]))
+        evicting.stack.until(
+            "its end is noted", lambda: not any(each.end is None for each in evicting.lab.holdings(FLOATING)[serving])
+        )
         assert [each for each in evicting.lab.holdings(FLOATING)[other] if each.begin > cut] == []
         evicting.stack.until("it was their watchdogs", lambda: evicting.strikes(cut) == set(NODES), timeout=10)
         evicting.mend_disk()

@@ -41,7 +41,9 @@ def cluster() -> Iterator[PeopleCluster]:
     made = PeopleCluster(NODES)
     with made.lab:
         made.restrict(on=True)
-        made.lab.run("n1", ["sh", "-c", f"printf '[console]\\nlisten = \"{CONSOLE[7:]}\"\\n' >>/etc/quorate/quorate.toml"])
+        made.lab.run(
+            "n1", ["sh", "-c", f"printf '[console]\\nlisten = \"{CONSOLE[7:]}\"\\n' >>/etc/quorate/quorate.toml"]
+        )
         yield made
 
 
@@ -52,9 +54,23 @@ def opened(cluster: PeopleCluster) -> None:
 
 
 def answered_in(cluster: PeopleCluster, page: str) -> float:
-    told = ["curl", "-sS", "-m", "30", "-b", COOKIES, "-o", "/dev/null", "-w", "%{http_code} %{time_total}", f"{CONSOLE}{page}"]
+    told = [
+        "curl",
+        "-sS",
+        "-m",
+        "30",
+        "-b",
+        COOKIES,
+        "-o",
+        "/dev/null",
+        "-w",
+        "%{http_code} %{time_total}",
+        f"{CONSOLE}{page}",
+    ]
     said = cluster.lab.run("n1", told, check=False).stdout.split()
-    assert said[:1] == ["200"], f"root's console answers {page} with {said}\n{cluster.stack.logs(cluster.lab, 'n1')[-3000:]}"
+    assert said[:1] == ["200"], (
+        f"root's console answers {page} with {said}\n{cluster.stack.logs(cluster.lab, 'n1')[-3000:]}"
+    )
     return float(said[1])
 
 
@@ -79,15 +95,22 @@ def test_nobody_gets_further_by_asking_at_random(cluster: PeopleCluster) -> None
     opened(cluster)
     entries = len(json.loads(lab.run("n1", ["quorate", "history", "--all", "--json"]).stdout)["entries"])
     said = {node: len(cluster.stack.logs(lab, node).splitlines()) for node in NODES}
-    servers = {key: words for key, words in processes(cluster).items() if re.search(r"quorated|engine|tools|run --config", words)}
+    servers = {
+        key: words
+        for key, words in processes(cluster).items()
+        if re.search(r"quorated|engine|tools|run --config", words)
+    }
     assert {node for node, _ in servers} == set(NODES)
     memory: dict[tuple[str, int], list[int]] = {key: [] for key in servers}
     program = Path(ASKING).with_name("random_requests.py")
     pipes = dict.fromkeys(("stdout", "stderr"), subprocess.PIPE)
     people = {
-        name: lab.popen(node, [f"{BIN}/python", str(program), name, SEED, str(MINUTES * 60)], **pipes) for name, node in ASKS.items()
+        name: lab.popen(node, [f"{BIN}/python", str(program), name, SEED, str(MINUTES * 60)], **pipes)
+        for name, node in ASKS.items()
     }
-    token = lab.run("n1", ["quorate", "token", "create", "visits", "--user", "rita", "--scope", "configure"]).stdout.strip()
+    token = lab.run(
+        "n1", ["quorate", "token", "create", "visits", "--user", "rita", "--scope", "configure"]
+    ).stdout.strip()
     for name in VISITS:
         words = [f"{BIN}/python", str(program.with_name("random_visits.py")), name, SEED, str(MINUTES * 60)]
         people[f"{name} at the console"] = lab.popen("n1", [*words, *([token] if name == "rita" else [])], **pipes)
@@ -95,7 +118,9 @@ def test_nobody_gets_further_by_asking_at_random(cluster: PeopleCluster) -> None
     while any(each.poll() is None for each in people.values()):
         time.sleep(LOOK_SECONDS)
         for node, pid in servers:
-            assert Path(f"/proc/{pid}").exists(), f"{servers[node, pid]} of {node} has ended\n{cluster.stack.logs(lab, node)[-3000:]}"
+            assert Path(f"/proc/{pid}").exists(), (
+                f"{servers[node, pid]} of {node} has ended\n{cluster.stack.logs(lab, node)[-3000:]}"
+            )
             memory[node, pid].append(resident_mb(pid))
         waited += [answered_in(cluster, page) for page in ROOTS_PAGES]
         assert max(waited) <= ANSWER_SECONDS_MAX, f"root's console needed {max(waited)} s"

@@ -19,9 +19,15 @@ pytestmark = pytest.mark.namespaces
 START, START_WEB, STANDBY, CLEAN_WEB, CLEAN_ALL = recipes()
 USER = "olga"
 DOES = {  # what the user types, and which changes the permission allows
-    START: ([["crm", "resource", "stop", "db"], ["crm", "resource", "start", "db"]], {"web is stopped", "db is stopped"}),
+    START: (
+        [["crm", "resource", "stop", "db"], ["crm", "resource", "start", "db"]],
+        {"web is stopped", "db is stopped"},
+    ),
     START_WEB: ([["crm", "resource", "stop", "web"], ["crm", "resource", "start", "web"]], {"web is stopped"}),
-    STANDBY: ([["crm", "node", "standby", "n1"], ["crm", "node", "online", "n1"], ["crm_standby", "-N", "n1", "-D"]], {"n1 is in standby"}),
+    STANDBY: (
+        [["crm", "node", "standby", "n1"], ["crm", "node", "online", "n1"], ["crm_standby", "-N", "n1", "-D"]],
+        {"n1 is in standby"},
+    ),
     CLEAN_WEB: ([["crm", "resource", "cleanup", "web"], ["crm_resource", "--refresh", "-r", "web"]], set()),
     CLEAN_ALL: ([["crm_resource", "--cleanup"], ["crm_resource", "--refresh"]], set()),
 }
@@ -40,7 +46,9 @@ def cluster() -> Iterator[PeopleCluster]:
 @pytest.mark.parametrize("what", DOES)
 def test_a_role_does_what_the_page_says_and_nothing_else(cluster: PeopleCluster, what: str, agreed: object) -> None:  # noqa: F811
     lab, name = cluster.lab, re.sub(r"\W+", "-", what)
-    before = {section: lab.run("n1", ["cibadmin", "--query", "--scope", section]).stdout for section in ("resources", "nodes")}
+    before = {
+        section: lab.run("n1", ["cibadmin", "--query", "--scope", section]).stdout for section in ("resources", "nodes")
+    }
     commands, allowed = DOES[what]
     lab.run("n1", ["crm", "-F", "configure", "role", name, *recipes()[what]])
     target = f'<acl_target id="{USER}"><role id="seeing"/><role id="{name}"/></acl_target>'
@@ -51,7 +59,9 @@ def test_a_role_does_what_the_page_says_and_nothing_else(cluster: PeopleCluster,
         assert lab.run("n1", as_user(USER, *NOT_FOR[what]), check=False).returncode
 
     tried = [
-        protocol.CibChange(serial=1, request=f"{name}-{key}", kind="modify", section=section, xml=xml.encode(), allow_create=True)
+        protocol.CibChange(
+            serial=1, request=f"{name}-{key}", kind="modify", section=section, xml=xml.encode(), allow_create=True
+        )
         for key, (section, xml) in (HARM | PROMISED).items()
     ]
     answers = dict(zip(HARM | PROMISED, cluster.ask(USER, tried), strict=True))
@@ -62,7 +72,11 @@ def test_a_role_does_what_the_page_says_and_nothing_else(cluster: PeopleCluster,
 
     closed = {row.request for row in ROWS if row.share is Share.NOTHING}
     asked = [sample.within for sample in samples(name, agreed) if type(sample.within) in closed]  # type: ignore[arg-type]
-    assert [type(each).__name__ for each, answer in zip(asked, cluster.ask(USER, asked), strict=True) if not is_refused(answer)] == []
+    assert [
+        type(each).__name__
+        for each, answer in zip(asked, cluster.ask(USER, asked), strict=True)
+        if not is_refused(answer)
+    ] == []
 
 
 def test_what_was_tried_has_started_nothing_and_fenced_nobody(cluster: PeopleCluster) -> None:

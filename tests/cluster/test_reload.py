@@ -38,7 +38,9 @@ def test_nodes_that_are_asked_at_once_take_turns(cluster: Cluster) -> None:
     with explained(cluster):
         serving, since = cluster.settle(), boottime_ns()
         with ThreadPoolExecutor() as pool:
-            asked = [pool.submit(cluster.lab.run, node, ["quorate", "reload"], check=False, timeout=900) for node in NODES]
+            asked = [
+                pool.submit(cluster.lab.run, node, ["quorate", "reload"], check=False, timeout=900) for node in NODES
+            ]
         done = [each.result() for each in asked]
         assert [each.returncode for each in done] == [0, 0, 0], done
         assert any("is being reloaded" in each.stderr for each in done), done
@@ -60,7 +62,10 @@ def test_nothing_moves_and_every_process_is_new(cluster: Cluster) -> None:
             done = cluster.lab.run(node, ["quorate", "reload"], check=False, timeout=900)
             assert done.returncode == 0, done
             after = processes(cluster, node)
-            assert len(after) >= 6 and len(before & after) == 1, (before, after)  # the supervisor stays the same process
+            assert len(after) >= 6 and len(before & after) == 1, (
+                before,
+                after,
+            )  # the supervisor stays the same process
             assert cluster.settle() == serving
             assert movements(cluster, serving, since) == []
             found.append(noticed(cluster.lab, since))

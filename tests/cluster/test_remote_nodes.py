@@ -84,9 +84,14 @@ def test_its_root_changes_nothing_of_the_cluster_unless_it_is_trusted(cluster: R
 
         code, said = adds()
         assert code == 4 and "remote-trusted" in said
-        assert cluster.lab.run(FAR, ["attrd_updater", "-n", "terminate", "-U", "true", "-N", "n1"], check=False).returncode == 4
+        assert (
+            cluster.lab.run(FAR, ["attrd_updater", "-n", "terminate", "-U", "true", "-N", "n1"], check=False).returncode
+            == 4
+        )
         cluster.lab.run(FAR, ["crm_attribute", "-l", "forever", "-n", "rack", "-v", "7"])
-        assert "value=7" in cluster.lab.run("n1", ["crm_attribute", "-l", "forever", "-n", "rack", "-G", "-N", FAR]).stdout
+        assert (
+            "value=7" in cluster.lab.run("n1", ["crm_attribute", "-l", "forever", "-n", "rack", "-G", "-N", FAR]).stdout
+        )
         cluster.crm("resource", "meta", FAR, "set", "remote-trusted", "true")
         assert adds()[0] == 0
         cluster.crm("-F", "configure", "delete", "--force", "new")
@@ -105,9 +110,13 @@ def test_the_address_stays_when_its_connection_moves_or_loses_its_host(cluster: 
         cluster.until("the other one serves it", lambda: serves(cluster, other))
         cluster.crm("resource", "clear", FAR)
         cluster.lab.signal(other, signal.SIGKILL, "quorated")
-        cluster.until("both are there", lambda: cluster.stack.online(cluster.lab, host) >= set(MEMBERS) and serves(cluster))
+        cluster.until(
+            "both are there", lambda: cluster.stack.online(cluster.lab, host) >= set(MEMBERS) and serves(cluster)
+        )
         serving: list[set[str]] = []
-        cluster.until("one of them has the connection", lambda: serving.append(cluster.on(FAR, host)) or len(serving[-1]) == 1)
+        cluster.until(
+            "one of them has the connection", lambda: serving.append(cluster.on(FAR, host)) or len(serving[-1]) == 1
+        )
         (last,) = serving[-1]
         cluster.lab.power_off(last)
         left = next(node for node in MEMBERS if node != last)
@@ -157,7 +166,9 @@ def test_a_guest_comes_back_with_its_services(cluster: RemoteCluster) -> None:
         (host,) = cluster.on("vm")
         cluster.lab.power_off(host)
         left = next(node for node in MEMBERS if node != host)
-        cluster.until("it has moved", lambda: cluster.on("vm", left) == {left} and cluster.on("inner", left) == {"inside"})
+        cluster.until(
+            "it has moved", lambda: cluster.on("vm", left) == {left} and cluster.on("inner", left) == {"inside"}
+        )
         assert cluster.lab.pids(left, "quorate", "remote", "guestkey")  # the guest itself, not only the status
 
     judged(cluster, case)

@@ -33,10 +33,14 @@ def test_a_renamed_node_is_fenced_when_it_dies() -> None:
         lab.power_off("n2")
         lab.power_on("n2")
         stack.until("it is back as db2", lambda: stack.online(lab, "n1") == {"n1", "db2"})
-        lab.await_answer(boottime_ns(), 60, ["n2"])  # the constraint has its new name; the machine answers with the former
+        lab.await_answer(
+            boottime_ns(), 60, ["n2"]
+        )  # the constraint has its new name; the machine answers with the former
 
         struck = boottime_ns()
         lab.power_off("n2")
         lab.await_answer(struck, 60, ["n1"])
-        assert {each["plug"] for each in lab.events() if each["event"] == "switch-order" and each["t"] >= struck} == {"n2"}
+        assert {each["plug"] for each in lab.events() if each["event"] == "switch-order" and each["t"] >= struck} == {
+            "n2"
+        }
         assert lab.double_holders(FLOATING) == []

@@ -54,7 +54,9 @@ with StoreConnection(os.environ) as store:
 
 def install_old_release(place: Path) -> str:
     """Install the earlier release in a virtual environment, and return its interpreter."""
-    archive = subprocess.run(["git", "-C", str(TOP), "archive", OLD, "src", "agents", "scripts"], capture_output=True, check=False)
+    archive = subprocess.run(
+        ["git", "-C", str(TOP), "archive", OLD, "src", "agents", "scripts"], capture_output=True, check=False
+    )
     if archive.returncode:
         pytest.skip(f"the history of this checkout has no commit {OLD}: git fetch --unshallow")
     subprocess.run(["tar", "-x", "-C", str(place)], input=archive.stdout, check=True)
@@ -79,7 +81,9 @@ class MixedCluster(Daily):
         text, mode = plan.files[SETTINGS]
         boot = ((self.old_python, "-Pm", "quorate.command", "run", "--config", SETTINGS),)
         files = {**plan.files, SETTINGS: (text + STORE, mode)}
-        self.lab = Laboratory(dataclasses.replace(plan, boot=boot, files=files, keep_paths=(*plan.keep_paths, str(place))))
+        self.lab = Laboratory(
+            dataclasses.replace(plan, boot=boot, files=files, keep_paths=(*plan.keep_paths, str(place)))
+        )
         self.began = boottime_ns()
 
     def quorate(self, node: str, *words: str) -> str:

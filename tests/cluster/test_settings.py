@@ -69,7 +69,9 @@ def test_a_file_that_differs_counts_for_nothing(pair: Daily) -> None:
         assert pair.holders() == ["n2"] and pair.fenced() == []
         pair.lab.heal("n1")
         pair.stack.all_online(pair.lab, timeout=PATIENCE)
-        pair.until("both links are heard", lambda: pair.lab.run("n2", ["quorate", "status"], check=False).returncode == 0)
+        pair.until(
+            "both links are heard", lambda: pair.lab.run("n2", ["quorate", "status"], check=False).returncode == 0
+        )
         status = pair.run("quorate", "status", node="n2")
         assert "THE FILE OF n1 DIFFERS" in status and "node n1 has another votes" in status, status
         pair.run("sh", "-c", f"cat >{SETTINGS}", node="n1", stdin=text)

@@ -96,7 +96,9 @@ def test_two_of_four_that_are_to_be_another_cluster_take_nothing_of_this_one(clu
     cluster.lab.run("n4", ["sh", "-c", f"cat >{KEY}"], input=key)
     cluster.restart(*pair)
     for node in pair:
-        cluster.stack.until(f"{node} says why it does not start", lambda node=node: REFUSED in cluster.stack.logs(cluster.lab, node))
+        cluster.stack.until(
+            f"{node} says why it does not start", lambda node=node: REFUSED in cluster.stack.logs(cluster.lab, node)
+        )
         cluster.type(node, REFUSED.rpartition(": ")[2])
     cluster.boot(*pair)
     cluster.stack.all_online(cluster.lab, pair)
@@ -164,7 +166,10 @@ def test_nodes_that_were_removed_count_no_more_and_do_not_come_back_by_themselve
     since = boottime_ns()
     cluster.type("n1", "quorate node remove n4 --stop --yes")
     refused = cluster.lab.run("n1", ["crm", "cluster", "remove", "n3"], check=False)
-    assert (refused.returncode, refused.stderr) == (1, "ERROR: n3 is up; to stop and remove it: crm cluster remove n3 --yes\n")
+    assert (refused.returncode, refused.stderr) == (
+        1,
+        "ERROR: n3 is up; to stop and remove it: crm cluster remove n3 --yes\n",
+    )
     cluster.type("n1", "crm cluster remove n3 --yes")
     assert "2 of 2 votes" in cluster.type("n1", "quorate status")
     cluster.boot("n3", "n4")

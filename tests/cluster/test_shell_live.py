@@ -62,9 +62,11 @@ class Live:
         """Fencing, power and views, for a failure's message."""
         events = [str(event) for event in self.lab.events()[-12:]]
         lines = [
-            line for node in NODES for line in self.stack.logs(self.lab, node).splitlines()
+            line
+            for node in NODES
+            for line in self.stack.logs(self.lab, node).splitlines()
             if re.search(r" (fenc\S*|view-changed|dc|dc-active|shutdown\S*): | error ", line)
-        ]  # fmt: skip
+        ]
         return "\n".join([*events, *sorted(lines)[-30:]])
 
     def crm(self, *words: str, stdin: str | None = None) -> str:
@@ -147,8 +149,10 @@ def test_r2_agents_are_listed_and_described(live: Live) -> None:
 def test_r3_and_r4_a_group_with_an_address_is_taken_over(live: Live) -> None:
     """Started in order, together on one node; the address and the service are back on another when that node is killed."""
     live.begin(SERVER)
-    live.configure(f"primitive myIP ocf:heartbeat:IPaddr2 params ip={FLOATING} op monitor interval=60s\n"
-                   "primitive d ocf:heartbeat:Dummy\ngroup web myIP server\n")  # fmt: skip
+    live.configure(
+        f"primitive myIP ocf:heartbeat:IPaddr2 params ip={FLOATING} op monitor interval=60s\n"
+        "primitive d ocf:heartbeat:Dummy\ngroup web myIP server\n"
+    )
     live.until("the group runs", lambda: live.nodes_of("server"))
     victim = live.lab.await_answer(boottime_ns(), 20).answer
     assert victim is not None and live.nodes_of("myIP") == live.nodes_of("server") == [victim]
@@ -188,8 +192,10 @@ def test_an_address_that_is_changed_or_taken_out_leaves_nothing_behind(live: Liv
 
 
 def test_r5_a_clone_of_a_web_server_answers_on_each_node_in_turn(live: Live) -> None:
-    live.begin(SERVER + ADDRESS + "clone servers server meta interleave=true\n"
-               "colocation with-server inf: ClusterIP servers\norder server-first Mandatory: servers ClusterIP\n")  # fmt: skip
+    live.begin(
+        SERVER + ADDRESS + "clone servers server meta interleave=true\n"
+        "colocation with-server inf: ClusterIP servers\norder server-first Mandatory: servers ClusterIP\n"
+    )
     live.until("one instance on each node", lambda: live.nodes_of("server") == list(NODES))
     for node in ("n2", "n3", "n1"):
         if live.nodes_of("ClusterIP") != [node]:
@@ -200,12 +206,11 @@ def test_r5_a_clone_of_a_web_server_answers_on_each_node_in_turn(live: Live) -> 
         assert set(live.answers(boottime_ns(), 40)) == {node}
 
 
-# ---- R8 to R12 ------------------------------------------------------------------------------------------------------
-
-
 def test_r8_templates(live: Live) -> None:
-    live.begin("rsc_template state ocf:heartbeat:Dummy params fake=common state=/run/a.state op monitor interval=10s\n"
-               "primitive a @state\nprimitive b @state params fake=own state=/run/b.state\n")  # fmt: skip
+    live.begin(
+        "rsc_template state ocf:heartbeat:Dummy params fake=common state=/run/a.state op monitor interval=10s\n"
+        "primitive a @state\nprimitive b @state params fake=own state=/run/b.state\n"
+    )
     live.until("both run", lambda: live.nodes_of("a") and live.nodes_of("b"))
     assert live.ok("crm_resource", "-r", "a", "-g", "fake").strip() == "common"
     assert live.ok("crm_resource", "-r", "b", "-g", "fake").strip() == "own"
@@ -246,10 +251,15 @@ def test_r9_crm_resource_and_its_old_spellings(live: Live) -> None:
 def test_r10_operations(live: Live) -> None:
     """Monitors of two depths, and one where the resource must not run; an old `requires` becomes the resource's."""
     live.begin()
-    done = live.run("crm", "configure", stdin=(
-        "primitive r ocf:heartbeat:Dummy op monitor interval=2s timeout=20s op monitor interval=5s timeout=20s OCF_CHECK_LEVEL=10 "
-        "op monitor interval=3s timeout=20s role=Stopped on-fail=ignore op start interval=0 timeout=30s requires=nothing\n"
-        "op_defaults timeout=25s\n"))  # fmt: skip
+    done = live.run(
+        "crm",
+        "configure",
+        stdin=(
+            "primitive r ocf:heartbeat:Dummy op monitor interval=2s timeout=20s op monitor interval=5s timeout=20s OCF_CHECK_LEVEL=10 "
+            "op monitor interval=3s timeout=20s role=Stopped on-fail=ignore op start interval=0 timeout=30s requires=nothing\n"
+            "op_defaults timeout=25s\n"
+        ),
+    )
     assert done.code == 0 and "requires" in done.err, done
     home = live.until("r runs", lambda: live.nodes_of("r"))[0]
     shown = live.crm("configure", "show", "r")
@@ -271,13 +281,17 @@ def test_r10_operations(live: Live) -> None:
 def test_r11_classes(live: Live) -> None:
     """An init script, a service, ocf and stonith; upstart is refused with the classes that there are."""
     live.begin()
-    script = '#!/bin/sh\n### BEGIN INIT INFO\n# Provides: q\n### END INIT INFO\nf=/run/q-$(basename $0)\n' \
-             'case $1 in start) touch $f;; stop) rm -f $f;; status) [ -e $f ] || exit 3;; esac\n'  # fmt: skip
+    script = (
+        "#!/bin/sh\n### BEGIN INIT INFO\n# Provides: q\n### END INIT INFO\nf=/run/q-$(basename $0)\n"
+        "case $1 in start) touch $f;; stop) rm -f $f;; status) [ -e $f ] || exit 3;; esac\n"
+    )
     for node in NODES:
         for name in ("q-one", "q-two"):
             live.ok("sh", "-c", f"cat > /etc/init.d/{name}; chmod 755 /etc/init.d/{name}", stdin=script, node=node)
-    live.configure("primitive i lsb:q-one op monitor interval=5s\nprimitive s service:q-two op monitor interval=5s\n"
-                   "primitive o ocf:heartbeat:Dummy\n")  # fmt: skip
+    live.configure(
+        "primitive i lsb:q-one op monitor interval=5s\nprimitive s service:q-two op monitor interval=5s\n"
+        "primitive o ocf:heartbeat:Dummy\n"
+    )
     for name in ("i", "s", "o", "power"):
         live.until(f"{name} runs", lambda name=name: live.nodes_of(name))  # type: ignore[misc]
     assert live.run("test", "-e", "/run/q-q-one", node=live.nodes_of("i")[0]).code == 0
@@ -289,8 +303,15 @@ def test_r12_the_status(live: Live) -> None:
     live.begin("primitive d1 ocf:heartbeat:Dummy op monitor interval=10s\nlocation home d1 50: n1\n")
     live.until("d1 is home", lambda: live.nodes_of("d1") == ["n1"])
     text = live.ok("crm_mon", "-1")
-    for words in ("Stack: ", "Current DC: n", "version quorate-", "partition with quorum", "3 nodes configured",
-                  "Online: [ n1 n2 n3 ]", "d1\t(ocf:heartbeat:Dummy):\t Started n1"):  # fmt: skip
+    for words in (
+        "Stack: ",
+        "Current DC: n",
+        "version quorate-",
+        "partition with quorum",
+        "3 nodes configured",
+        "Online: [ n1 n2 n3 ]",
+        "d1\t(ocf:heartbeat:Dummy):\t Started n1",
+    ):
         assert words in text, text
     for words in ((), ("bynode",), ("inactive",), ("ops",), ("xml",), ("simple",)):
         assert "n1" in live.crm("status", *words) or words == ("simple",)
@@ -333,17 +354,16 @@ def test_r6_a_clone_of_the_stock_address_is_named_with_the_remedy(live: Live) ->
     assert "ocf:quorate:SharedAddress" in said.err + said.out
 
 
-# ---- R6, which leaves nodes that were switched off behind ----------------------------------------------------------
-
-
 @pytest.mark.parametrize("notify", [True, False])
 def test_r6_an_address_is_shared_by_the_nodes(live: Live, notify: bool) -> None:
     """The survivor takes over the dead node's share: at once when it is notified, else at its next monitor."""
     meta = "meta clone-max=2 clone-node-max=1 globally-unique=true" + (" notify=true" if notify else "")
-    live.begin(SERVER + "clone servers server meta interleave=true\n"
-               f"primitive ClusterIP ocf:quorate:SharedAddress params ip={FLOATING} op monitor interval=3s timeout=20s\n"
-               f"clone clone-vip ClusterIP {meta}\ncolocation near inf: clone-vip servers\n"
-               "order first Mandatory: servers clone-vip\n")  # fmt: skip
+    live.begin(
+        SERVER + "clone servers server meta interleave=true\n"
+        f"primitive ClusterIP ocf:quorate:SharedAddress params ip={FLOATING} op monitor interval=3s timeout=20s\n"
+        f"clone clone-vip ClusterIP {meta}\ncolocation near inf: clone-vip servers\n"
+        "order first Mandatory: servers clone-vip\n"
+    )
     holders = live.until("two instances", lambda: found if len(found := _instances(live)) == 2 else None)
     assert holders is not None and len(set(holders.values())) == 2
     live.lab.client_start(FLOATING)  # a new client: it has not seen the address on a card of its own
@@ -380,8 +400,6 @@ def _instances(live: Live) -> dict[str, str]:
     }
     return {name: next(iter(nodes)) for name, nodes in found.items() if len(nodes) == 1}
 
-
-# ---- R7 -------------------------------------------------------------------------------------------------------------
 
 DATABASE = f"""\
 primitive db ocf:heartbeat:pgsql params pgctl={PG}/pg_ctl psql=/usr/bin/psql pgdata=/var/lib/postgresql/15/main pgport=5432 \\
@@ -437,9 +455,11 @@ def test_r7_a_replicated_database_fails_over_and_the_old_one_comes_back_as_a_rep
     _postgres(live, "n1", f"{PG}/initdb -D {main} -A trust >/dev/null")
     live.ok("sh", "-c", f"cat >> {main}/postgresql.conf", stdin=DATABASE_CONF, node="n1")
     live.ok("sh", "-c", f"cat >> {main}/pg_hba.conf", stdin=DATABASE_ACCESS, node="n1")
-    live.configure(DATABASE + f"primitive vip ocf:heartbeat:IPaddr2 params ip={FLOATING} cidr_netmask=24 op monitor interval=10s\n"
-                   "colocation vip-with-db inf: vip database:Promoted\norder db-first 0: database:promote vip:start symmetrical=false\n"
-                   "location not-n2 database -inf: n2\nlocation not-n3 database -inf: n3\n")  # fmt: skip
+    live.configure(
+        DATABASE + f"primitive vip ocf:heartbeat:IPaddr2 params ip={FLOATING} cidr_netmask=24 op monitor interval=10s\n"
+        "colocation vip-with-db inf: vip database:Promoted\norder db-first 0: database:promote vip:start symmetrical=false\n"
+        "location not-n2 database -inf: n2\nlocation not-n3 database -inf: n3\n"
+    )
     live.until("n1 is promoted", lambda: _promoted(live) == "n1", timeout=60)
     live.until(
         "it takes writes",

@@ -75,7 +75,11 @@ def test_a_new_port_in_both_files_and_one_node_after_the_other(pair: Pair) -> No
         pair.serve_on("n2")
         for node in NODES:
             text = pair.lab.run(node, ["cat", SETTINGS]).stdout
-            pair.lab.run(node, ["sh", "-c", f"cp {SETTINGS} {SETTINGS}.first && cat >{SETTINGS}"], input=text.replace("5405", "5433"))
+            pair.lab.run(
+                node,
+                ["sh", "-c", f"cp {SETTINGS} {SETTINGS}.first && cat >{SETTINGS}"],
+                input=text.replace("5405", "5433"),
+            )
         pair.stop("n1")
         pair.start("n1")
         pair.until("n1 is up", lambda: pair.stack.online(pair.lab, "n1"))
@@ -95,7 +99,9 @@ def test_a_backup_brings_no_old_status(pair: Pair) -> None:
         backup = pair.run("cibadmin", "-Q")
         pair.crm("resource", "move", "address", "n1")
         pair.until("n1 serves", lambda: pair.holders() == ["n1"])
-        newer = re.sub(r'admin_epoch="\d+"', 'admin_epoch="7"', backup, count=1)  # as it is done, since an older one is refused
+        newer = re.sub(
+            r'admin_epoch="\d+"', 'admin_epoch="7"', backup, count=1
+        )  # as it is done, since an older one is refused
         pair.run("cibadmin", "--replace", "--xml-pipe", stdin=newer)
         pair.until("the backup counts: home is n2", lambda: pair.holders() == ["n2"])
         pair.until("the status says so", lambda: pair.on("address") == ["n2"])

@@ -13,7 +13,7 @@ from quorate.lab import needs
 from tests.waiting import until
 
 pytestmark = pytest.mark.namespaces
-TABLE = "printf '\\n[store]\\nnodes = [\"n1\", \"n2\"]\\n' >> /etc/quorate/quorate.toml"
+TABLE = 'printf \'\\n[store]\\nnodes = ["n1", "n2"]\\n\' >> /etc/quorate/quorate.toml'
 WIN = """
 import os
 from quorate.model.store import requests
@@ -68,7 +68,10 @@ def test_a_claim_follows_the_power_and_the_departure_of_its_node(nodes: Nodes) -
     nodes.lab("off", "n1")
     until(lambda: nodes.on("n2", "quorate", "claim", "backup")[0] == 0, "n2 has the claim when n1 is off")
     nodes.lab("on", "n1")
-    until(lambda: nodes.on("n1", "quorate", "claim", "backup") == (1, "n2 has the claim backup\n"), "n1 has the values of n2")
+    until(
+        lambda: nodes.on("n1", "quorate", "claim", "backup") == (1, "n2 has the claim backup\n"),
+        "n1 has the values of n2",
+    )
     assert nodes.on("n2", "quorate", "stop")[0] == 0
     until(lambda: nodes.on("n1", "quorate", "claim", "backup")[0] == 0, "n1 has the claim when n2 has left")
 
@@ -77,11 +80,19 @@ def test_after_a_cut_the_node_of_the_primary_fences_first(nodes: Nodes) -> None:
     """As Patroni's primary takes its key. Else n1 would be first, because it has the lower id."""
     code, said = nodes.on("n2", sys.executable, "-c", WIN)
     assert code == 0, said
-    until(lambda: "1,0" in nodes.on("n1", "attrd_updater", "--query", "--name", "#store", "--node", "n2")[1], "n1 knows it")
+    until(
+        lambda: "1,0" in nodes.on("n1", "attrd_updater", "--query", "--name", "#store", "--node", "n2")[1],
+        "n1 knows it",
+    )
     boot = nodes.on("n2", "cat", "/proc/sys/kernel/random/boot_id")
     nodes.lab("cut", "n1")
-    until(lambda: "n1" in nodes.on("n2", "stonith_admin", "--history", "n1")[1], lambda: nodes.on("n2", "crm_mon", "-1"))
-    until(lambda: nodes.on("n2", "quorate", "store", "status")[0] == 0, lambda: nodes.on("n2", "quorate", "store", "status"))
+    until(
+        lambda: "n1" in nodes.on("n2", "stonith_admin", "--history", "n1")[1], lambda: nodes.on("n2", "crm_mon", "-1")
+    )
+    until(
+        lambda: nodes.on("n2", "quorate", "store", "status")[0] == 0,
+        lambda: nodes.on("n2", "quorate", "store", "status"),
+    )
     assert nodes.on("n2", "cat", "/proc/sys/kernel/random/boot_id") == boot
 
 
@@ -90,7 +101,12 @@ def test_a_running_command_keeps_its_claim_and_a_backup_comes_back(nodes: Nodes)
     until(lambda: nodes.on("n2", "quorate", "claim", "job", "--show")[1] == "n1 has the claim job\n", "n1 has it")
     code, said = nodes.on("n1", "quorate", "claim", "job", "--release")
     assert code == 1 and "End the command instead" in said
-    assert nodes.on("n1", "sh", "-c", """printf '{"format": "quorate-store-1", "values": {"a": "1"}}' > /tmp/values.json""")[0] == 0
+    assert (
+        nodes.on(
+            "n1", "sh", "-c", """printf '{"format": "quorate-store-1", "values": {"a": "1"}}' > /tmp/values.json"""
+        )[0]
+        == 0
+    )
     assert nodes.on("n1", "quorate", "store", "restore", "/tmp/values.json")[0] == 0
     assert '"a": "1"' in nodes.on("n2", "quorate", "store", "backup", "-")[1]
     assert nodes.on("n1", "quorate", "claim", "job", "--show")[0] == 0, "a claim is no value of the backup"

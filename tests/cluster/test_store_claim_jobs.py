@@ -27,7 +27,10 @@ def shell(nodes: Nodes, node: str, script: str) -> tuple[int, str]:
 
 
 def until_free(nodes: Nodes, name: str) -> None:
-    until(lambda: shell(nodes, "n2", f"quorate claim {name} -- true")[0] == 0, lambda: shell(nodes, "n2", f"quorate claim {name} --show"))
+    until(
+        lambda: shell(nodes, "n2", f"quorate claim {name} -- true")[0] == 0,
+        lambda: shell(nodes, "n2", f"quorate claim {name} --show"),
+    )
 
 
 @pytest.mark.parametrize("delay_seconds", [0, 3])
@@ -65,9 +68,16 @@ def test_a_guardian_without_a_store_exits_after_sigterm_and_logs_the_remedy(node
     """The job removes the link through which its guardian, which is its parent, would reach the store."""
     job = shlex.quote("echo $PPID; kill -TERM $PPID; rm /tmp/linked/store.sock; kill -KILL $(cat /tmp/caller)")
     prepare = "mkdir /tmp/linked; ln -s /run/quorate/store.sock /tmp/linked; echo $$ >/tmp/caller"
-    guardian = int(shell(nodes, "n1", f"{prepare}; QUORATE_RUN=/tmp/linked exec quorate claim stranded -- sh -c {job}")[1].split()[0])
+    guardian = int(
+        shell(nodes, "n1", f"{prepare}; QUORATE_RUN=/tmp/linked exec quorate claim stranded -- sh -c {job}")[1].split()[
+            0
+        ]
+    )
     until(lambda: shell(nodes, "n1", f"kill -0 {guardian}")[0] != 0, "the guardian exits")
-    until(lambda: "quorate claim stranded --release" in shell(nodes, "n1", "cat /var/log/syslog")[1], "the remedy is logged")
+    until(
+        lambda: "quorate claim stranded --release" in shell(nodes, "n1", "cat /var/log/syslog")[1],
+        "the remedy is logged",
+    )
     assert shell(nodes, "n1", "quorate claim stranded --release") == (0, "")
     until_free(nodes, "stranded")
 

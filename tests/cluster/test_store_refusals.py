@@ -58,7 +58,12 @@ def says(nodes: Nodes, node: str, command: str, code: int | None, words: str = "
 
 
 def test_a_port_in_use_is_named_and_taken_when_it_is_free(nodes: Nodes) -> None:
-    nodes.on("n1", "sh", "-c", f"{sys.executable} -m http.server --bind 127.0.0.1 2379 >/dev/null 2>&1 & echo $! > /run/other.pid")
+    nodes.on(
+        "n1",
+        "sh",
+        "-c",
+        f"{sys.executable} -m http.server --bind 127.0.0.1 2379 >/dev/null 2>&1 & echo $! > /run/other.pid",
+    )
     says(nodes, "n1", "curl -s http://127.0.0.1:2379/", 0)
     nodes.on("n1", "sh", "-c", """echo 'listen = "127.0.0.1:2379"' >> /etc/quorate/quorate.toml""")
     says(nodes, "n1", "quorate store status --patroni", 75, "another program")

@@ -23,7 +23,7 @@ NODES = ("n1", "n2")
 START = "/etc/quorate/start"
 NEW_START = f'exec {BIN}/quorate run --config {SETTINGS} "$@"\n'
 OLD_START = f'PYTHONPATH={{old}}/src exec {BIN}/python -Pm quorate.command run --config {SETTINGS} "$@"\n'
-WITH_STORE = f"printf '\\n[store]\\nnodes = [\"n1\", \"n2\"]\\n' >> {SETTINGS}"
+WITH_STORE = f'printf \'\\n[store]\\nnodes = ["n1", "n2"]\\n\' >> {SETTINGS}'
 WITHOUT = f"sed -i '/^\\[store\\]/,$d' {SETTINGS}"
 
 
@@ -36,13 +36,23 @@ class Pair(Daily):
         self.old_start = OLD_START.format(old=old)
         plan = self.stack.plan(NODES, observe=[FLOATING], two_node=True)
         files = {**plan.files, START: (self.old_start, 0o644)}
-        plan = dataclasses.replace(plan, boot=(("/bin/sh", START),), files=files, keep_paths=(*plan.keep_paths, str(old)))
+        plan = dataclasses.replace(
+            plan, boot=(("/bin/sh", START),), files=files, keep_paths=(*plan.keep_paths, str(old))
+        )
         self.lab = Laboratory(plan)
         self.began = boottime_ns()
         try:
             self.lab.power_on()
             self.stack.all_online(self.lab)
-            self.crm("-F", "-w", "configure", "load", "replace", "-", stdin=BASE.replace(" n3", "") + ADDRESS.partition("location")[0])
+            self.crm(
+                "-F",
+                "-w",
+                "configure",
+                "load",
+                "replace",
+                "-",
+                stdin=BASE.replace(" n3", "") + ADDRESS.partition("location")[0],
+            )
         except BaseException:
             self.lab.close()
             raise
@@ -69,7 +79,9 @@ class Pair(Daily):
 
 @pytest.fixture
 def pair(tmp_path: Path) -> Iterator[Pair]:
-    archive = subprocess.run(["git", "-C", str(TOP), "archive", OLD, "src", "agents", "scripts"], capture_output=True, check=False)
+    archive = subprocess.run(
+        ["git", "-C", str(TOP), "archive", OLD, "src", "agents", "scripts"], capture_output=True, check=False
+    )
     if archive.returncode:
         pytest.skip(f"the history of this checkout has no commit {OLD}: git fetch --unshallow")
     subprocess.run(["tar", "-x", "-C", str(tmp_path)], input=archive.stdout, check=True)

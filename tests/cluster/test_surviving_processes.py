@@ -49,12 +49,22 @@ def cluster() -> Iterator[RemoteCluster]:
 
 def install(cluster: RemoteCluster, path: str, script: str) -> None:
     for node in (*MEMBERS, FAR):
-        cluster.lab.run(node, ["sh", "-c", f"mkdir -p -m 755 $(dirname {path}); cat >{path}; chmod 755 {path}"], input=script)
+        cluster.lab.run(
+            node, ["sh", "-c", f"mkdir -p -m 755 $(dirname {path}); cat >{path}; chmod 755 {path}"], input=script
+        )
 
 
 def start(cluster: RemoteCluster, name: str, primitive: str, node: str = "n1") -> None:
     away = f"location {name}-not-far {name} -inf: {FAR}\n" if node != FAR else ""
-    cluster.crm("-F", "-w", "configure", "load", "update", "-", stdin=f"{primitive}\nlocation {name}-home {name} 500: {node}\n{away}")
+    cluster.crm(
+        "-F",
+        "-w",
+        "configure",
+        "load",
+        "update",
+        "-",
+        stdin=f"{primitive}\nlocation {name}-home {name} 500: {node}\n{away}",
+    )
     cluster.until(f"{name} on {node}", lambda: cluster.on(name) == {node})
 
 
@@ -72,11 +82,15 @@ def test_an_incident_begins_when_the_process_has_exited(cluster: RemoteCluster) 
         assert "Not served: sleeper" in incident and "nobody knows when" not in incident, incident
 
 
-@pytest.mark.parametrize(("port", "before", "then"), [
-    (8081, "true", "true"),
-    (8082, "rm /run/app8082.pid", "true"),
-    (8083, "rm /run/app8083.pid", "crm_resource --refresh -r app8083; crm_resource --wait"),
-], ids=["wrapper", "lost pid file", "lost pid file and a probe"])  # fmt: skip
+@pytest.mark.parametrize(
+    ("port", "before", "then"),
+    [
+        (8081, "true", "true"),
+        (8082, "rm /run/app8082.pid", "true"),
+        (8083, "rm /run/app8083.pid", "crm_resource --refresh -r app8083; crm_resource --wait"),
+    ],
+    ids=["wrapper", "lost pid file", "lost pid file and a probe"],
+)
 def test_a_moved_service_does_not_run_on(cluster: RemoteCluster, port: int, before: str, then: str) -> None:
     install(cluster, "/var/lib/wrapper", WRAPPER)
     name, server = f"app{port}", f"http.server {port}"
@@ -117,7 +131,9 @@ def test_a_shared_helper_lives_on_and_is_reported_everywhere_until_it_exits(clus
     assert reports("quorate status", "quorate explain", f"quorate explain {first}", "quorate doctor") == {True}
     for member in MEMBERS if node != FAR else ():  # one of them is the DC
         killed = cluster.lab.signal(member, signal.SIGKILL, *cluster.stack.manager)
-        cluster.until("a new manager", lambda m=member, old=killed: set(cluster.lab.pids(m, *cluster.stack.manager)) - set(old))
+        cluster.until(
+            "a new manager", lambda m=member, old=killed: set(cluster.lab.pids(m, *cluster.stack.manager)) - set(old)
+        )
         cluster.stack.all_online(cluster.lab, MEMBERS)
         output(cluster, member, "sleep 3; crm_resource --wait")
         cluster.until("the helper in the status again", lambda: reports("crm_mon -1") == {True})

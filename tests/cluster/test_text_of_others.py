@@ -73,9 +73,15 @@ quorate node list
 quorate settings
 """.strip().splitlines()
 DOCUMENTS = [
-    "cibadmin -Q", "crm configure show xml", "crm_mon --output-as=xml", "crm_mon --output-as=json", "quorate dot", "quorate dot --svg",
-    "crm_resource -q -r web", "quorate history --json",
-]  # fmt: skip
+    "cibadmin -Q",
+    "crm configure show xml",
+    "crm_mon --output-as=xml",
+    "crm_mon --output-as=json",
+    "quorate dot",
+    "quorate dot --svg",
+    "crm_resource -q -r web",
+    "quorate history --json",
+]
 
 
 @pytest.fixture(scope="module")
@@ -87,8 +93,16 @@ def cluster() -> Iterator[PeopleCluster]:
         lab.run("n1", ["cibadmin", "--modify", "--allow-create", "--scope", "status", "--xml-text", failure])
         lab.run("n1", ["attrd_updater", "-n", "colour", "-U", HOSTILE])
         made.restrict(on=True)
-        change = protocol.CibChange(serial=1, request="forged", kind="modify", section="resources", xml=ROLE, allow_create=True,
-                                    client=f"crm on n1 (root){HOSTILE}", command=HOSTILE)  # fmt: skip
+        change = protocol.CibChange(
+            serial=1,
+            request="forged",
+            kind="modify",
+            section="resources",
+            xml=ROLE,
+            allow_create=True,
+            client=f"crm on n1 (root){HOSTILE}",
+            command=HOSTILE,
+        )
         (answer,) = made.ask(MEMBERS[2], [change])
         assert getattr(answer, "rc", 1) == 0, answer
         yield made
@@ -118,7 +132,11 @@ def test_no_command_forges_a_line_or_moves_a_cursor(cluster: PeopleCluster, comm
         text = without_colours(text) if at_a_terminal else text
         assert "Traceback" not in text
         assert not UNSEEN.search(text), text
-        assert not [line for line in text.split("\n") if line.startswith((FORGED, "  * db\t(ocf:heartbeat:Dummy):\t Started n9"))], text
+        assert not [
+            line
+            for line in text.split("\n")
+            if line.startswith((FORGED, "  * db\t(ocf:heartbeat:Dummy):\t Started n9"))
+        ], text
 
 
 @pytest.mark.parametrize("command", DOCUMENTS)
@@ -133,5 +151,7 @@ def test_who_made_the_last_change_is_told_by_the_cluster(cluster: PeopleCluster)
 
 
 def test_the_log_of_the_node_has_one_line_for_each_entry(cluster: PeopleCluster) -> None:
-    logs = cluster.lab.run("n1", ["sh", "-c", "cat $(find /var/log /run/quorate -name '*.log' -type f)"], check=False).stdout
+    logs = cluster.lab.run(
+        "n1", ["sh", "-c", "cat $(find /var/log /run/quorate -name '*.log' -type f)"], check=False
+    ).stdout
     assert logs and not UNSEEN.search(logs) and FORGED not in logs.split("\n")

@@ -41,12 +41,14 @@ class Pair:
             self.lab.power_on()
             self.stack.all_online(self.lab, NODES)
             self.stack.configure(
-                self.lab, "n1",
+                self.lab,
+                "n1",
                 Configuration(
-                    properties={}, resources=(power(NODES), f'<group id="web">{address()}{server()}</group>'),
+                    properties={},
+                    resources=(power(NODES), f'<group id="web">{address()}{server()}</group>'),
                     defaults={"resource-stickiness": "200"},
                 ),
-            )  # fmt: skip
+            )
             self.lab.client_start(FLOATING)
         except BaseException:
             self.lab.close()
@@ -79,7 +81,9 @@ class Pair:
         return [each for each in self.lab.events() if each["event"] == event and each["t"] >= struck]
 
     def logs(self) -> str:
-        return "\n".join(f"--- {node}\n" + "\n".join(self.stack.logs(self.lab, node).splitlines()[-45:]) for node in NODES)
+        return "\n".join(
+            f"--- {node}\n" + "\n".join(self.stack.logs(self.lab, node).splitlines()[-45:]) for node in NODES
+        )
 
 
 @pytest.fixture(scope="module")
@@ -128,7 +132,9 @@ def test_all_networks_are_cut_and_the_one_that_serves_is_left(pair: Pair, number
         assert pair.settle() == serving
         assert pair.lab.double_holders(FLOATING) == []
         assert {each["plug"] for each in pair.since("switch-order", struck)} == {other}
-        assert any(each.begin < struck and each.end is None for each in pair.lab.holdings(FLOATING)[serving]), "it went on serving"
+        assert any(each.begin < struck and each.end is None for each in pair.lab.holdings(FLOATING)[serving]), (
+            "it went on serving"
+        )
     except (AssertionError, LaboratoryError, StackError) as error:
         raise AssertionError(f"{error}\n{pair.lab.events()[-12:]}\n{pair.logs()}") from error
 

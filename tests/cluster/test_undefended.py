@@ -31,5 +31,7 @@ def test_nothing_is_started_that_would_run_twice_until_the_operator_accepts_it()
         stack.all_online(lab)
         lab.run("n1", ["crm", "configure", "property", "two-nodes-without-defence=accepted"])
         stack.runs(lab, "n1", ["address"])
-        lab.run("n1", ["crm", "configure", "property", "no-quorum-policy=stop"])  # the part without quorum stops: that is a defence
+        lab.run(
+            "n1", ["crm", "configure", "property", "no-quorum-policy=stop"]
+        )  # the part without quorum stops: that is a defence
         stack.until("it is over", lambda: "WITHOUT ANY DEFENCE" not in lab.run("n2", ["crm_mon", "-1"]).stdout)

@@ -17,7 +17,10 @@ pytestmark = pytest.mark.namespaces
 
 WAYS = {  # how services are left alone, and how they are managed again
     "node": (("node", "maintenance", "n2"), ("node", "ready", "n2")),
-    "cluster": (("configure", "property", "maintenance-mode=true"), ("configure", "property", "maintenance-mode=false")),
+    "cluster": (
+        ("configure", "property", "maintenance-mode=true"),
+        ("configure", "property", "maintenance-mode=false"),
+    ),
     "resource": (("resource", "unmanage", "address"), ("resource", "manage", "address")),
 }
 
@@ -51,7 +54,10 @@ def test_a_node_is_upgraded_and_nothing_moves(cluster: Daily, way: str) -> None:
         cluster.crm("-w", *manage)
         cluster.idle()
         assert cluster.on("address") == cluster.holders() == ["n2"]
-        assert len([each for each in cluster.lab.holdings(FLOATING)["n2"] if each.end is None or each.end > cluster.began]) == 1
+        assert (
+            len([each for each in cluster.lab.holdings(FLOATING)["n2"] if each.end is None or each.end > cluster.began])
+            == 1
+        )
         assert cluster.fenced() == []
 
 
@@ -68,7 +74,9 @@ def test_management_begins_while_the_node_is_away_and_it_is_fenced_first(cluster
         cluster.crm(*manage)
         cluster.until("the address is elsewhere", lambda: cluster.on("address") in (["n1"], ["n3"]))
         assert set(cluster.fenced()) == {"n2"}
-        assert "n2 left the cluster while address ran there" in cluster.run("stonith_admin", "--history", "n2", "--verbose")
+        assert "n2 left the cluster while address ran there" in cluster.run(
+            "stonith_admin", "--history", "n2", "--verbose"
+        )
 
 
 def test_the_machine_dies_in_maintenance_and_its_services_start_elsewhere(cluster: Daily) -> None:

@@ -54,7 +54,9 @@ def test_what_requires_only_quorum_fails_over_while_fencing_fails(cluster: Daily
             assert not any(has_file(cluster, node, DATA_STATE) for node in ("n1", "n3"))
         finally:
             cluster.lab.switch_mode("ok")
-        cluster.until("data follows after the fencing", lambda: any(has_file(cluster, node, DATA_STATE) for node in ("n1", "n3")))
+        cluster.until(
+            "data follows after the fencing", lambda: any(has_file(cluster, node, DATA_STATE) for node in ("n1", "n3"))
+        )
 
 
 def test_a_node_in_doubt_is_fenced_before_the_service_starts_elsewhere(cluster: Daily) -> None:
@@ -69,7 +71,9 @@ def test_a_node_in_doubt_is_fenced_before_the_service_starts_elsewhere(cluster: 
         cluster.run("touch", "/etc/svc-stray", node="n1")
         cluster.lab.power_off("n1")
         cluster.lab.power_on("n1")
-        cluster.until("its stop has failed on n1", lambda: cluster.lab.run("n2", FAILED_STOP, check=False).returncode == 0)
+        cluster.until(
+            "its stop has failed on n1", lambda: cluster.lab.run("n2", FAILED_STOP, check=False).returncode == 0
+        )
         assert has_file(cluster, "n2", "/run/svc")
         cluster.crm("node", "standby", "n2")
         cluster.until("svc runs on n3", lambda: has_file(cluster, "n3", "/run/svc"))

@@ -15,7 +15,9 @@ from .third_party import THIRD, WITNESS, ThirdPartyCluster, explained, with_witn
 
 pytestmark = pytest.mark.namespaces
 
-REPORTED_SECONDS = 5  # after which each node has certainly written to the witness what it serves; it does so each second
+REPORTED_SECONDS = (
+    5  # after which each node has certainly written to the witness what it serves; it does so each second
+)
 
 
 @pytest.fixture(scope="module")

@@ -193,7 +193,10 @@ report_ms = 300
 def with_witness_switches() -> Configuration:
     """The cluster's only fence device is the witness."""
     fields = {
-        "url": f"http://{PLACE}:{PORT}", "insecure": "true", "cluster": "laboratory",
-        "token_file": "/etc/quorate/witness.token", "pcmk_host_list": " ".join(NODES),
-    }  # fmt: skip
+        "url": f"http://{PLACE}:{PORT}",
+        "insecure": "true",
+        "cluster": "laboratory",
+        "token_file": "/etc/quorate/witness.token",
+        "pcmk_host_list": " ".join(NODES),
+    }
     return web(primitive("power", "stonith:fence_quorate_witness", fields, [("monitor", "60s", "20s")]), "stop")

@@ -63,7 +63,9 @@ class Pair:
         return switched_off(self.lab, since)
 
     def logs(self) -> str:
-        return "\n".join(f"--- {node}\n" + "\n".join(self.stack.logs(self.lab, node).splitlines()[-30:]) for node in NODES)
+        return "\n".join(
+            f"--- {node}\n" + "\n".join(self.stack.logs(self.lab, node).splitlines()[-30:]) for node in NODES
+        )
 
     def close(self) -> None:
         self.lab.close()
@@ -74,7 +76,9 @@ class Unstoppable(Pair):
 
     def __init__(self) -> None:
         operations = [("monitor", "10s", "20s"), ("start", "0s", "20s"), ("stop", "0s", f"{STOP_S}s")]
-        job = primitive("job", "ocf:heartbeat:Delay", {"startdelay": "0", "mondelay": "0", "stopdelay": "600"}, operations)
+        job = primitive(
+            "job", "ocf:heartbeat:Delay", {"startdelay": "0", "mondelay": "0", "stopdelay": "600"}, operations
+        )
         super().__init__(_web(f'<group id="web">{address()}{server()}{job}</group>'), (*WEB_RESOURCES, "job"))
         try:
             active, since = self.settle(), boottime_ns()
@@ -124,7 +128,10 @@ def switched_off(lab: Laboratory, since: int) -> set[str]:
 
 def _web(*resources: str, constraints: Sequence[str] = ()) -> Configuration:
     return Configuration(
-        properties={}, resources=(power(NODES), *resources), constraints=tuple(constraints), defaults={"resource-stickiness": "200"}
+        properties={},
+        resources=(power(NODES), *resources),
+        constraints=tuple(constraints),
+        defaults={"resource-stickiness": "200"},
     )
 
 
@@ -149,8 +156,6 @@ def _database() -> Pair:
         (*WEB_RESOURCES, "db"),
     )
 
-
-# ---- what is done to them ---------------------------------------------------------------------------------------------------------
 
 DATABASE = faults.Service("db", "Stateful", "rm $(find /run /var/run/ -name 'Stateful-db*.state' | head -n 1)")
 JOB = faults.Service("job", "Delay", "rm $(find /run /var/run/ -name 'Delay_job*' | head -n 1)")

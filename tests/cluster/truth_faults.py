@@ -42,9 +42,6 @@ class Ground(msgspec.Struct):
 Strike = Callable[[Ground], object]
 
 
-# ---- nodes ------------------------------------------------------------------------------------------------------------------------
-
-
 def loses_power(*machines: str) -> Strike:
     def strike(ground: Ground) -> None:
         for machine in machines:
@@ -70,9 +67,6 @@ def killed(who: str, *words: str) -> Strike:
 
 def standby(who: str) -> Strike:
     return lambda ground: ground.cluster.lab.run(ground.peer(who), ["crm_standby", "-N", ground.node(who), "-v", "on"])
-
-
-# ---- networks: `settle` of the clusters mends their cables --------------------------------------------------------------------------
 
 
 def cut(*networks: str) -> Strike:
@@ -113,9 +107,6 @@ def deaf(who: str) -> Strike:
     return strike
 
 
-# ---- fence devices ----------------------------------------------------------------------------------------------------------------
-
-
 def broken_switch(lost: str = "") -> Strike:
     def strike(ground: Ground) -> None:
         lab = ground.cluster.lab
@@ -139,9 +130,6 @@ def broken_agent(agent: str, lost: str = "") -> Strike:
             lab.power_off(ground.node(lost))
 
     return strike
-
-
-# ---- services ---------------------------------------------------------------------------------------------------------------------
 
 
 class Service(msgspec.Struct, frozen=True):
@@ -170,9 +158,6 @@ def dies(service: Service, operation: str = "", then: str = "") -> Strike:
         lab.run(node, ["sh", "-c", service.ends])
 
     return strike
-
-
-# ---- rows -------------------------------------------------------------------------------------------------------------------------
 
 
 def of_nodes() -> dict[str, Strike]:

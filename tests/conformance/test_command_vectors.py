@@ -37,11 +37,22 @@ def run(vector: dict[str, Any], cibs: Path, compare: ModuleType, place: Path) ->
     if vector.get("stdin_file"):
         stdin = (cibs / f"{vector['stdin_file']}.xml").read_text()
     name, *arguments = (word.replace("@DIR@", folder) for word in vector["argv"])
-    environ = {"PATH": "/usr/bin:/bin", "HOME": str(home), "LC_ALL": "C", "TZ": "UTC", "TERM": "dumb", "QUORATE_RUN": str(place)}
+    environ = {
+        "PATH": "/usr/bin:/bin",
+        "HOME": str(home),
+        "LC_ALL": "C",
+        "TZ": "UTC",
+        "TERM": "dumb",
+        "QUORATE_RUN": str(place),
+    }
     environ |= {key: value.replace("@DIR@", folder) for key, value in vector.get("env", {}).items()}
     call, out, err = captured(name, *arguments, environ=environ, stdin=stdin.encode(), cwd=folder)
     code = cli.execute(call)
-    left = {each.name: compare.neutral(each.read_text(errors="replace"), folder) for each in sorted(work.iterdir()) if each.is_file()}
+    left = {
+        each.name: compare.neutral(each.read_text(errors="replace"), folder)
+        for each in sorted(work.iterdir())
+        if each.is_file()
+    }
     return {
         "rc": code,
         "stdout": compare.neutral(out.getvalue(), folder),
@@ -54,7 +65,9 @@ def test_commands_answer_as_recorded(tmp_path: Path, capsys: pytest.CaptureFixtu
     floor = json.loads(FLOOR.read_text())
     file = recorded("cli3_vectors.json")
     if file is None or not has_judge("cli3_judge"):
-        pytest.skip(f"{sum(each['runs'] for each in floor.values())} recorded command lines are not here (set QUORATE_SHARED)")
+        pytest.skip(
+            f"{sum(each['runs'] for each in floor.values())} recorded command lines are not here (set QUORATE_SHARED)"
+        )
     program, cibs, only = judge("cli3_judge"), file.parent / "cli3_cibs", os.environ.get("QUORATE_VECTORS_ONLY", "")
     runs: Counter[str] = Counter()
     same: Counter[str] = Counter()
@@ -68,7 +81,10 @@ def test_commands_answer_as_recorded(tmp_path: Path, capsys: pytest.CaptureFixtu
         if not all(verdict.values()):
             notes += [f"{vector['name']}: {' '.join(vector['argv'])[:200]}", *(f"    {each}" for each in differences)]
     with capsys.disabled():
-        print(f"\ncommand vectors, equal: {same.total()} of {runs.total()};", ", ".join(f"{n} {same[n]}/{runs[n]}" for n in runs))
+        print(
+            f"\ncommand vectors, equal: {same.total()} of {runs.total()};",
+            ", ".join(f"{n} {same[n]}/{runs[n]}" for n in runs),
+        )
         if only:
             print("\n".join(notes))
     if not only:

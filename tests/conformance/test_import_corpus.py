@@ -18,8 +18,12 @@ def test_every_configuration_of_the_corpus_can_be_taken_over() -> None:
         pytest.skip(f"{COUNT} configurations are not here")
     for path in sorted(place.glob("*.xml")):
         cib = Cib.parse(path.read_bytes())
-        names = [node.get("uname", "") for node in cib.configuration.iterfind("nodes/node") if node.get("type") != "remote"]
-        members = [Member(name=name, id=n, former_id=str(n), votes=1, addresses={}) for n, name in enumerate(names, start=1)]
+        names = [
+            node.get("uname", "") for node in cib.configuration.iterfind("nodes/node") if node.get("type") != "remote"
+        ]
+        members = [
+            Member(name=name, id=n, former_id=str(n), votes=1, addresses={}) for n, name in enumerate(names, start=1)
+        ]
         first = first_cib(cib, members, cluster="shop", version="1", engine="heartbeat")
         assert options_at(first, 0).maintenance_mode, path.name
         assert where_it_ran(first) == {

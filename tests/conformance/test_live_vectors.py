@@ -45,7 +45,12 @@ def _shape(text: str) -> list[tuple[str, ...]] | None:
     """Elements with the names of their attributes; the values are the other cluster's. None when it is no such document."""
     if not text.startswith("<pacemaker-result"):
         return None
-    return sorted({(str(each.tag), *sorted(map(str, each.attrib))) for each in etree.fromstring(text.encode()).iter(etree.Element)})
+    return sorted(
+        {
+            (str(each.tag), *sorted(map(str, each.attrib)))
+            for each in etree.fromstring(text.encode()).iter(etree.Element)
+        }
+    )
 
 
 def test_the_same_exit_codes_as_recorded(capsys: pytest.CaptureFixture[str]) -> None:
@@ -71,7 +76,9 @@ def test_the_same_exit_codes_as_recorded(capsys: pytest.CaptureFixture[str]) -> 
                 lab.run(NODE, ["crm_resource", "--wait"], timeout=PATIENCE_SECONDS)
             done = lab.run(NODE, vector["argv"], check=False, timeout=PATIENCE_SECONDS)
             if done.returncode != OTHERWISE.get(line, vector["rc"]):
-                wrong.append(f"{line}: {vector['rc']} was recorded, here {done.returncode}: {done.stderr.strip()[:200]}")
+                wrong.append(
+                    f"{line}: {vector['rc']} was recorded, here {done.returncode}: {done.stderr.strip()[:200]}"
+                )
             elif vector["stdout"].startswith("<pacemaker-result") and not done.stdout.startswith("<pacemaker-result"):
                 wrong.append(f"{line}: no XML")
     with capsys.disabled():

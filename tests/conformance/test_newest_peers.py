@@ -22,7 +22,10 @@ from tests.property import test_commands_peer as commands
 from tests.waiting import PATIENCE_SECONDS
 
 PAGE = Path(__file__).resolve().parents[2] / "docs/compatibility.md"
-ROWS = {package: version for version, package in re.findall(r"^\| [^|]+ \| ([\d.]+) \| `([^`]+)` \|$", PAGE.read_text(), re.MULTILINE)}
+ROWS = {
+    package: version
+    for version, package in re.findall(r"^\| [^|]+ \| ([\d.]+) \| `([^`]+)` \|$", PAGE.read_text(), re.MULTILINE)
+}
 PROGRAMS = ("pacemaker", "corosync", "crmsh", "pcs")
 CIB, ANSWERS = "pacemaker-*.rng", "api/api-result.rng"
 SCHEMAS = Path("/usr/share/pacemaker")
@@ -53,7 +56,9 @@ class Unstable:
         self.place = place
         for folder in ("lists/partial", "cache/archives/partial"):
             (place / folder).mkdir(parents=True)
-        targets = said("apt-get", "indextargets", "--format", "$(REPO_URI) $(SUITE)", "Created-By: Packages", "Label: Debian")
+        targets = said(
+            "apt-get", "indextargets", "--format", "$(REPO_URI) $(SUITE)", "Created-By: Packages", "Label: Debian"
+        )
         mirror = next((line.split()[0] for line in targets.splitlines() if "security" not in line), "")
         keys = f"[signed-by={KEYS}] " if os.path.exists(KEYS) else ""
         (place / "sources").write_text(f"deb {keys}{mirror} sid main\n")
@@ -61,9 +66,13 @@ class Unstable:
 
     def _apt(self, program: str, *words: str) -> str:
         options = {
-            "Dir::Etc::SourceList": self.place / "sources", "Dir::Etc::SourceParts": "/dev/null", "Dir::State::Lists": self.place / "lists",
-            "Dir::Cache": self.place / "cache", "APT::Sandbox::User": "", "APT::Get::List-Cleanup": "false",
-        }  # fmt: skip
+            "Dir::Etc::SourceList": self.place / "sources",
+            "Dir::Etc::SourceParts": "/dev/null",
+            "Dir::State::Lists": self.place / "lists",
+            "Dir::Cache": self.place / "cache",
+            "APT::Sandbox::User": "",
+            "APT::Get::List-Cleanup": "false",
+        }
         return said(program, "-q", *(f"-o{name}={value}" for name, value in options.items()), *words, cwd=self.place)
 
     def version(self, package: str) -> str:
@@ -95,17 +104,25 @@ def test_no_newer_version_than_was_tried(package: str, source: str, unstable: Un
     found = unstable.version(package) if source == "unstable" else said("dpkg-query", "-W", "-f", "${Version}", package)
     if not found:
         pytest.skip(f"{package} is not {source}: its version is not compared")
-    assert number(found) <= number(ROWS[package]), f"{package} {found} is {source}, and {ROWS[package]} is the newest that was tried"
+    assert number(found) <= number(ROWS[package]), (
+        f"{package} {found} is {source}, and {ROWS[package]} is the newest that was tried"
+    )
 
 
-def test_the_newest_schemas_are_followed(source: str, unstable: Unstable, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_newest_schemas_are_followed(
+    source: str, unstable: Unstable, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     place = unstable.schemas() if source == "unstable" else SCHEMAS
     if not (place / ANSWERS).exists():
         pytest.skip(f"Pacemaker's schemas are not {source}: nothing is compared with them")
     names = {file.stem for file in place.glob(CIB)}
     assert {name for name in names if not SCHEMA_NAMES.fullmatch(name)} == set()
-    assert max(map(number, (name.partition("-")[2] for name in names if name[-1].isdigit()))) <= number(ROWS["pacemaker-*.rng"])
-    versions = [number(found[1]) for file in (place / "api").iterdir() if (found := re.search(r"-(\d+\.\d+)\.rng$", file.name))]
+    assert max(map(number, (name.partition("-")[2] for name in names if name[-1].isdigit()))) <= number(
+        ROWS["pacemaker-*.rng"]
+    )
+    versions = [
+        number(found[1]) for file in (place / "api").iterdir() if (found := re.search(r"-(\d+\.\d+)\.rng$", file.name))
+    ]
     assert max(versions) <= number(ROWS[ANSWERS])
 
     monkeypatch.setattr(output_schema, "PLACE", str(place / "api"))

@@ -17,13 +17,28 @@ RECORDED = shared() / "store" / "patroni-etcd3.jsonl"
 pytestmark = pytest.mark.skipif(not RECORDED.is_file(), reason="the recorded exchanges are not here")
 _PASSWORDS = "this store has no passwords"
 _SKIPPED = {
-    3: _PASSWORDS, 4: _PASSWORDS, 12: _PASSWORDS, 21: _PASSWORDS, 22: _PASSWORDS, 32: _PASSWORDS, 33: _PASSWORDS,
+    3: _PASSWORDS,
+    4: _PASSWORDS,
+    12: _PASSWORDS,
+    21: _PASSWORDS,
+    22: _PASSWORDS,
+    32: _PASSWORDS,
+    33: _PASSWORDS,
     9: "an etcd that has lost its majority",
 }
 _OTHER = {35: 501, 46: 501, 47: 501}  # not needed by Patroni
 _NUMBERS = (
-    "revision", "create_revision", "mod_revision", "compact_revision", "version", "lease", "ID", "cluster_id", "member_id", "raft_term",
-)  # fmt: skip
+    "revision",
+    "create_revision",
+    "mod_revision",
+    "compact_revision",
+    "version",
+    "lease",
+    "ID",
+    "cluster_id",
+    "member_id",
+    "raft_term",
+)
 
 
 def exchanges() -> Iterator[Any]:
@@ -48,7 +63,9 @@ class Stage:
         return self._leases.get(number, number)
 
     def row(self, row: Any) -> None:
-        self._client.put(plain(row["key"]), plain(row.get("value", "")), lease=self.lease(row["lease"]) if "lease" in row else "0")
+        self._client.put(
+            plain(row["key"]), plain(row.get("value", "")), lease=self.lease(row["lease"]) if "lease" in row else "0"
+        )
 
     def compare(self, compare: Any, *, holds: bool) -> None:
         """Make it true, or false."""
@@ -90,7 +107,9 @@ def _with_leases(body: Any, lease: Any) -> None:
 def shape(value: Any) -> Any:
     """Without numbers that differ from store to store."""
     if isinstance(value, dict):
-        return {name: "N" if name in _NUMBERS and isinstance(each, str) else shape(each) for name, each in value.items()}
+        return {
+            name: "N" if name in _NUMBERS and isinstance(each, str) else shape(each) for name, each in value.items()
+        }
     return [shape(each) for each in value] if isinstance(value, list) else value
 
 
@@ -116,11 +135,16 @@ def test_an_exchange_of_patroni_has_the_same_answer(exchange: Any, tmp_path: Pat
     assert status == exchange["status"]
     wanted = json.loads(exchange["answer"][0])
     if "error" in wanted:
-        assert answer["code"] == wanted["code"] and (answer["error"] == wanted["error"] or not wanted["error"].startswith("etcdserver"))
+        assert answer["code"] == wanted["code"] and (
+            answer["error"] == wanted["error"] or not wanted["error"].startswith("etcdserver")
+        )
     elif path == "/version":
         assert answer.keys() == wanted.keys() and answer["etcdcluster"] == wanted["etcdcluster"]
     elif path.endswith("/member/list"):
-        assert shape(answer)["header"].keys() >= wanted["header"].keys() and answer["members"][0].keys() == wanted["members"][0].keys()
+        assert (
+            shape(answer)["header"].keys() >= wanted["header"].keys()
+            and answer["members"][0].keys() == wanted["members"][0].keys()
+        )
     else:
         assert shape(answer) == shape(wanted)
 

@@ -24,7 +24,9 @@ def simulate(args: list[str]) -> str:
     """The summary was recorded with standard error beside standard output; the scores were not."""
     out = io.StringIO()
     err = io.StringIO() if "-sSQ" in args else out
-    main(Invocation(name="crm_simulate", args=args, out=out, err=err, cwd="/", environ={"TZ": "UTC"}))  # as it was recorded
+    main(
+        Invocation(name="crm_simulate", args=args, out=out, err=err, cwd="/", environ={"TZ": "UTC"})
+    )  # as it was recorded
     return out.getvalue()
 
 

@@ -29,7 +29,10 @@ def _session(path: Path) -> Session:
 
 def _objects(session: Session) -> dict[tuple[str, str], object]:
     return {
-        (each.keyword, each.id): (meaning(each.element), [m.get("id") for m in each.element if m.tag in ("primitive", "group")])
+        (each.keyword, each.id): (
+            meaning(each.element),
+            [m.get("id") for m in each.element if m.tag in ("primitive", "group")],
+        )
         for each in session.staged.objects()
     }
 

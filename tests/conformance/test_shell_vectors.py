@@ -20,7 +20,11 @@ from quorate.tools.invocation import captured
 from tests.conformance.shared import recorded
 
 FLOOR = Path(__file__).with_name("shell_floor.json")
-AGENTS = ("/usr/lib/ocf/resource.d/heartbeat/IPaddr2", "/usr/lib/ocf/resource.d/pacemaker/ping", "/usr/sbin/fence_ipmilan")
+AGENTS = (
+    "/usr/lib/ocf/resource.d/heartbeat/IPaddr2",
+    "/usr/lib/ocf/resource.d/pacemaker/ping",
+    "/usr/sbin/fence_ipmilan",
+)
 NAMED = {"primitive", "group", "clone", "master", "bundle", "template", "rsc_location", "rsc_colocation", "rsc_order",
          "rsc_ticket", "node", "tag", "acl_role", "acl_target", "role", "alert", "cluster_property_set", "resource_ref",
          "port-mapping", "storage-mapping"}  # fmt: skip

@@ -130,7 +130,12 @@ LOST = replace(
     HEALTHY,
     etag="41-9",
     verdict=told(
-        "db1 is lost. Nobody knows whether web still runs there", "cluster.down-unseen", "error", nodes=("db1",), names=("web",), fails="",
+        "db1 is lost. Nobody knows whether web still runs there",
+        "cluster.down-unseen",
+        "error",
+        nodes=("db1",),
+        names=("web",),
+        fails="",
         waits="",
     ),
     votes=2,
@@ -224,9 +229,6 @@ def hostile() -> Status:
         resources=(replace(inner, id=HOSTILE, kind="group", children=(inner,)), replace(WEB, id=name)),
         incidents=(replace(LOSS, id=HOSTILE, text=bad),),
     )
-
-
-# ---- one thing --------------------------------------------------------------------------------------------------------
 
 
 def why(name: str) -> Why:
@@ -351,14 +353,44 @@ EFFECTS = Effects(
 CHANGE = Change(id="faster-checks", by="root", created_at=NOW - 300, effects=EFFECTS)
 
 FAULTS = (
-    Fault(id="c2", text="db1 and fence-db1 lose power", kind="node", verdict="stays-down", faults_at_once=2, services=("database",),
-          why="database, until somebody confirms that db1 is off", remedy=("crm configure property priority-fencing-delay=10s",)),
-    Fault(id="c3", text="db1 loses power", kind="node", verdict="outage", seconds=8.2, services=("web",), why="web; db1 is fenced"),
+    Fault(
+        id="c2",
+        text="db1 and fence-db1 lose power",
+        kind="node",
+        verdict="stays-down",
+        faults_at_once=2,
+        services=("database",),
+        why="database, until somebody confirms that db1 is off",
+        remedy=("crm configure property priority-fencing-delay=10s",),
+    ),
+    Fault(
+        id="c3",
+        text="db1 loses power",
+        kind="node",
+        verdict="outage",
+        seconds=8.2,
+        services=("web",),
+        why="web; db1 is fenced",
+    ),
     Fault(id="c4", text="db3 loses power", kind="node", verdict="survives"),
-)  # fmt: skip
+)
 PROOFS = (
-    Proof(state="done", version="0.41", began_at=NOW - 90, ended_at=NOW - 60, faults=FAULTS, not_simulated=("bundle proxy",),
-          powerless=("fence-db2 fences nobody: the start has failed on every node",), is_maintained=True),
-    Proof(state="done", change="faster-checks", version="0.41", began_at=NOW - 50, ended_at=NOW - 20,
-          faults=(FAULTS[0], replace(FAULTS[1], change="worse", was="3 s"), FAULTS[2])),
-)  # fmt: skip
+    Proof(
+        state="done",
+        version="0.41",
+        began_at=NOW - 90,
+        ended_at=NOW - 60,
+        faults=FAULTS,
+        not_simulated=("bundle proxy",),
+        powerless=("fence-db2 fences nobody: the start has failed on every node",),
+        is_maintained=True,
+    ),
+    Proof(
+        state="done",
+        change="faster-checks",
+        version="0.41",
+        began_at=NOW - 50,
+        ended_at=NOW - 20,
+        faults=(FAULTS[0], replace(FAULTS[1], change="worse", was="3 s"), FAULTS[2]),
+    ),
+)

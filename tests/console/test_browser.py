@@ -195,7 +195,9 @@ def test_a_page_says_that_it_is_old_and_leads_to_other_nodes(
         bar.wait_for(state="hidden")
 
 
-def test_who_asks_too_often_keeps_the_page(browser: Browser, cluster: StandIn, entrance: Entrance, address: str) -> None:
+def test_who_asks_too_often_keeps_the_page(
+    browser: Browser, cluster: StandIn, entrance: Entrance, address: str
+) -> None:
     with opened(browser) as context:
         page = context.new_page()
         page.goto(address)

@@ -95,7 +95,11 @@ def _same(state: State, token: int) -> bool:
 
 
 def _bound(state: State, token: int) -> State:
-    return msgspec.structs.replace(state, token=token, highest=max(state.highest, token)) if state.token == UNKNOWN else state
+    return (
+        msgspec.structs.replace(state, token=token, highest=max(state.highest, token))
+        if state.token == UNKNOWN
+        else state
+    )
 
 
 def _grants(state: State, call: Call, early: int, most: int) -> Iterator[State]:
@@ -105,11 +109,15 @@ def _grants(state: State, call: Call, early: int, most: int) -> Iterator[State]:
     if call.operation == "renew":
         if is_extended and _same(state, call.told):
             kept = _bound(state, call.told)
-            yield msgspec.structs.replace(kept, least=max(state.least, early + ttl), most=max(most, call.returned + ttl))
+            yield msgspec.structs.replace(
+                kept, least=max(state.least, early + ttl), most=max(most, call.returned + ttl)
+            )
     elif call.told == UNKNOWN or call.told > state.highest:
         taken = State(owner=call.client, token=call.told, highest=max(state.highest, call.told))
         if is_extended:
-            yield msgspec.structs.replace(taken, least=max(state.least, early + ttl), most=max(most, call.returned + ttl), at=early)
+            yield msgspec.structs.replace(
+                taken, least=max(state.least, early + ttl), most=max(most, call.returned + ttl), at=early
+            )
         start = max(early, state.least) if state.owner else early
         if start <= call.returned:
             yield msgspec.structs.replace(taken, least=start + ttl, most=call.returned + ttl, at=start)

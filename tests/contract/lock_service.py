@@ -62,9 +62,15 @@ class LockServiceProcess:
     """`clients`: names, each with a token of its own. `top`: more lines for the configuration's first part."""
 
     def __init__(
-        self, directory: Path, clients: Sequence[str], *, is_tls: bool = True, rate_per_s: float = 10_000, top: str = "",
+        self,
+        directory: Path,
+        clients: Sequence[str],
+        *,
+        is_tls: bool = True,
+        rate_per_s: float = 10_000,
+        top: str = "",
         plain: str = "",
-    ) -> None:  # fmt: skip
+    ) -> None:
         self.directory = directory
         self.port, self.plain_port = free_port(), free_port()
         self.tokens = {name: new_token() for name in clients}
@@ -123,9 +129,13 @@ class LockServiceProcess:
         self.run.mkdir(exist_ok=True)
         with open(self.log, "ab") as log:
             self.process = subprocess.Popen(
-                argv, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True,
+                argv,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                start_new_session=True,
                 env={**os.environ, "PYTHONPATH": str(SOURCE), "RUNTIME_DIRECTORY": str(self.run)},
-            )  # fmt: skip
+            )
         make_punctual(self.process.pid)
         until(lambda: self._listens() or self._has_ended(), lambda: self.log.read_text()[-2000:])
         if self._has_ended():

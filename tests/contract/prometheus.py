@@ -88,12 +88,16 @@ def prometheus(
         thread.start()
         address = f"127.0.0.1:{server.server_address[1]}"
         jobs = [
-            {"job_name": job, "static_configs": [
-                {"targets": [address], "labels": {"instance": instance, "__metrics_path__": f"/{job}/{instance}"}}
-                for other, instance in targets if other == job
-            ]}
+            {
+                "job_name": job,
+                "static_configs": [
+                    {"targets": [address], "labels": {"instance": instance, "__metrics_path__": f"/{job}/{instance}"}}
+                    for other, instance in targets
+                    if other == job
+                ],
+            }
             for job in dict.fromkeys(job for job, _ in targets)
-        ]  # fmt: skip
+        ]
         (place / "prometheus.yml").write_text(
             json.dumps(CONFIGURATION | {"scrape_configs": jobs, "rule_files": list(map(str, rules))})
         )
@@ -118,9 +122,18 @@ def _running(place: Path) -> Iterator[Prometheus]:
     log = place / "log"
     with open(log, "wb") as output:
         process = subprocess.Popen(
-            [SERVER, "--config.file", place / "prometheus.yml", "--storage.tsdb.path", place / "data",
-             "--web.listen-address", "127.0.0.1:0"], stdout=output, stderr=output,
-        )  # fmt: skip
+            [
+                SERVER,
+                "--config.file",
+                place / "prometheus.yml",
+                "--storage.tsdb.path",
+                place / "data",
+                "--web.listen-address",
+                "127.0.0.1:0",
+            ],
+            stdout=output,
+            stderr=output,
+        )
     try:
         yield Prometheus(until(lambda: _address(log), "Prometheus listens"))
     finally:

@@ -190,10 +190,14 @@ class CorosyncCluster(RealCluster):
         key_file.write_bytes(self.secret)
         key_file.chmod(0o400)
         lines = [
-            f'cluster = "{self.name}"', f'node = "n{node.number}"', 'engine = "corosync"',
-            f'state_dir = "{node.directory}/state"', f'run_dir = "{node.directory}/run"',
-            f"token_ms = {self.token_ms}", "manager_stall_ms = 5000",
-        ]  # fmt: skip
+            f'cluster = "{self.name}"',
+            f'node = "n{node.number}"',
+            'engine = "corosync"',
+            f'state_dir = "{node.directory}/state"',
+            f'run_dir = "{node.directory}/run"',
+            f"token_ms = {self.token_ms}",
+            "manager_stall_ms = 5000",
+        ]
         for other in self.nodes:
             lines += ["[[nodes]]", f'name = "n{other.number}"', f"id = {other.number}"]
         lines += ["[[links]]", 'name = "lan"', 'kind = "udp"', "[links.addresses]"]
@@ -227,9 +231,11 @@ class CorosyncCluster(RealCluster):
         script = "mount --make-rprivate / && mount -t tmpfs tmpfs /run && mkdir /run/corosync-qnetd && exec corosync-qnetd -f -s off"
         with open(self.directory / "qnetd", "ab") as errors:
             self.arbiter = subprocess.Popen(
-                ["ip", "netns", "exec", hub, "unshare", "-m", "sh", "-c", script], stdout=errors, stderr=errors,
+                ["ip", "netns", "exec", hub, "unshare", "-m", "sh", "-c", script],
+                stdout=errors,
+                stderr=errors,
                 env={**os.environ, "PATH": PATH},
-            )  # fmt: skip
+            )
 
     def close(self) -> None:
         if self.arbiter is not None:
@@ -338,7 +344,9 @@ class CorosyncChanges(CorosyncDriver):
                     name=f"link{number}",
                     number=number,
                     port=5405 + number,
-                    addresses={f"n{n}": f"10.{20 if moved and number == links[-1] else 10 + number}.0.{n}" for n in nodes},
+                    addresses={
+                        f"n{n}": f"10.{20 if moved and number == links[-1] else 10 + number}.0.{n}" for n in nodes
+                    },
                 )
                 for number in links
             ),

@@ -26,8 +26,13 @@ def run(*command: str) -> str:
 @contextlib.contextmanager
 def operation(command: str, *before: str) -> Iterator[subprocess.Popen[bytes]]:
     """A shell that runs it, with a process group of its own, as agents have. `before`: a program that starts the shell."""
-    process = subprocess.Popen([*before, "bash", "-c", f"{command}\ntrue"], start_new_session=True, stdin=subprocess.DEVNULL,
-                               stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)  # fmt: skip
+    process = subprocess.Popen(
+        [*before, "bash", "-c", f"{command}\ntrue"],
+        start_new_session=True,
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.DEVNULL,
+        stderr=subprocess.DEVNULL,
+    )
     try:
         yield process
     finally:
@@ -53,9 +58,6 @@ def does(pid: int, program: str, state: str = "SD") -> bool:
             if text.partition("(")[2].startswith(f"{program})") and text.rpartition(")")[2].split()[0] in state:
                 return True
     return False
-
-
-# ---- disks -------------------------------------------------------------------------------------------------------------------
 
 
 @contextlib.contextmanager
@@ -105,9 +107,6 @@ def silent_file_system(point: Path) -> Iterator[None]:
         os.close(channel)  # who waits there gets an error
 
 
-# ---- control groups ----------------------------------------------------------------------------------------------------------
-
-
 @contextlib.contextmanager
 def group(controller: str, **settings: str) -> Iterator[Path]:
     """Of version 1. Names of settings have "__" for a dot."""
@@ -120,9 +119,6 @@ def group(controller: str, **settings: str) -> Iterator[Path]:
     finally:
         until(lambda: not (place / "cgroup.procs").read_text())
         place.rmdir()
-
-
-# ---- networks and servers ----------------------------------------------------------------------------------------------------
 
 
 @contextlib.contextmanager
@@ -139,8 +135,25 @@ def network() -> Iterator[str]:
             for each in (link, "lo"):
                 run("ip", "-n", where, "link", "set", each, "up")
         for host in ("2", "9"):
-            hardware = run("ip", "netns", "exec", far, "cat", "/sys/class/net/far/address") if host == "2" else "02:00:00:00:00:09"
-            run("ip", "-n", name, "neighbour", "add", f"10.98.0.{host}", "lladdr", hardware, "dev", "near", "nud", "permanent")
+            hardware = (
+                run("ip", "netns", "exec", far, "cat", "/sys/class/net/far/address")
+                if host == "2"
+                else "02:00:00:00:00:09"
+            )
+            run(
+                "ip",
+                "-n",
+                name,
+                "neighbour",
+                "add",
+                f"10.98.0.{host}",
+                "lladdr",
+                hardware,
+                "dev",
+                "near",
+                "nud",
+                "permanent",
+            )
         yield name
     finally:
         run("ip", "netns", "del", name)

@@ -124,8 +124,6 @@ class StandIn(ServiceInterface):
             bus.disconnect()
             await bus.wait_for_disconnect()
 
-    # ---- as systemd has them -----------------------------------------------------------------------------------------
-
     @method()
     async def LoadUnit(self, name: "s") -> "o":
         await asyncio.sleep(self.answer_s)
@@ -142,7 +140,9 @@ class StandIn(ServiceInterface):
     async def Reload(self) -> "":
         self.calls.append("Reload")
         if not self.reloads:
-            raise DBusError("org.freedesktop.DBus.Error.Failed", "Refusing to reload, not enough space available on /run/systemd.")
+            raise DBusError(
+                "org.freedesktop.DBus.Error.Failed", "Refusing to reload, not enough space available on /run/systemd."
+            )
         self._is_deaf = self.is_deaf
         await asyncio.sleep(self.reload_s)
         self._is_deaf = False

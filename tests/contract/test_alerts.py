@@ -208,7 +208,9 @@ def test_an_agent_gets_what_happens_and_a_killed_manager_loses_none_of_it(pairs:
     pair.until(lambda: not (pair.first.node.directory / "run" / "ledger").exists() or len(pair.kinds()) > 12)
     for recipient in ("one", "two"):
         pair.until(lambda recipient=recipient: has_every_number(pair.told(), recipient))  # type: ignore[misc]
-    pair.until(lambda: "lost" in {each["CRM_alert_desc"] for each in pair.told() if each["CRM_alert_recipient"] == "one"})
+    pair.until(
+        lambda: "lost" in {each["CRM_alert_desc"] for each in pair.told() if each["CRM_alert_recipient"] == "one"}
+    )
     members = [
         each for each in pair.told() if each["CRM_alert_kind"] == "node" and each["CRM_alert_recipient"] == "one"
     ]
@@ -224,17 +226,19 @@ def test_an_agent_gets_what_happens_and_a_killed_manager_loses_none_of_it(pairs:
 def has_every_number(told: list[dict[str, str]], recipient: str) -> bool:
     """So none is lost."""
     numbers = [
-        int(each["CRM_alert_node_sequence"]) for each in told
+        int(each["CRM_alert_node_sequence"])
+        for each in told
         if each["QUORATE_alert_reporter"] == "n1" and each["CRM_alert_recipient"] == recipient
-    ]  # fmt: skip
+    ]
     return set(numbers) == set(range(1, max(numbers) + 1))
 
 
-# ---- S9, S10, S12 ---------------------------------------------------------------------------------------------------
-
 MANUAL = '[[arbiters]]\nname = "person"\nkind = "manual"\n'
 DELAY = '[[arbiters]]\nname = "night"\nkind = "delay"\n[arbiters.options]\nalarm_ms = 500\ntakeover_ms = {}\n'
-UNANSWERED_SECONDS, ANSWERED_SECONDS = 10, 30  # until the takeover, where nobody answers and where a person has the time to
+UNANSWERED_SECONDS, ANSWERED_SECONDS = (
+    10,
+    30,
+)  # until the takeover, where nobody answers and where a person has the time to
 PEOPLE = "quorate-ask=true|quorate-escalate-after=1s"
 
 

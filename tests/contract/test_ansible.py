@@ -30,10 +30,17 @@ def test_ansible_doc_shows_each_module(controller: Controller) -> None:
     assert {"document", "max_outage", "force"} <= set(pages["quorate.ha.cluster"]["doc"]["options"])
 
 
-def test_modules_change_once_and_tell_the_outage(controller: Controller, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_modules_change_once_and_tell_the_outage(
+    controller: Controller, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     desk = Desk(tmp_path, monkeypatch)
     desk.applied(document())
-    job = {"name": "job", "agent": "Dummy", "secret_params": {"fake": PASSWORD}, "operations": [{"name": "monitor", "interval": "10s"}]}
+    job = {
+        "name": "job",
+        "agent": "Dummy",
+        "secret_params": {"fake": PASSWORD},
+        "operations": [{"name": "monitor", "interval": "10s"}],
+    }
     tasks = [
         {"quorate.ha.node": {"name": "node2", "standby": True, "wait": 0}},
         {"quorate.ha.resource": job},
@@ -44,7 +51,11 @@ def test_modules_change_once_and_tell_the_outage(controller: Controller, tmp_pat
     environment = {**desk.shell.environ, "PATH": f"{Path(sys.executable).parent}:/usr/bin:/bin"}
     book = tmp_path / "book.json"
     book.write_text(json.dumps([{"hosts": "web", "gather_facts": False, "environment": environment, "tasks": tasks}]))
-    here = {"ansible_connection": "local", "ansible_python_interpreter": sys.executable, "ansible_remote_tmp": str(tmp_path / "remote")}
+    here = {
+        "ansible_connection": "local",
+        "ansible_python_interpreter": sys.executable,
+        "ansible_remote_tmp": str(tmp_path / "remote"),
+    }
     played = controller.play(book, {"here": here}, "--diff")
     assert (played.code, played.changed) == (0, {"here": 3}), played.output
     assert "[WARNING]: Predicted outage: address about" in played.words and "+ params ip=10.0.0.101" in played.words
@@ -54,5 +65,7 @@ def test_modules_change_once_and_tell_the_outage(controller: Controller, tmp_pat
 
 
 def test_the_example_and_its_role_can_be_read(controller: Controller) -> None:
-    played = controller.run("ansible-playbook", "--inventory", str(EXAMPLE.with_name("inventory.yml")), "--list-tasks", str(EXAMPLE))
+    played = controller.run(
+        "ansible-playbook", "--inventory", str(EXAMPLE.with_name("inventory.yml")), "--list-tasks", str(EXAMPLE)
+    )
     assert played.code == 0 and "Apply the document" in played.output, played.output

@@ -28,7 +28,8 @@ CONFIGURATION = """\
 """
 
 pytestmark = pytest.mark.skipif(
-    os.geteuid() != 0 or not shutil.which("dbus-daemon") or not shutil.which("dbus-send"), reason="needs root, dbus-daemon and dbus-send"
+    os.geteuid() != 0 or not shutil.which("dbus-daemon") or not shutil.which("dbus-send"),
+    reason="needs root, dbus-daemon and dbus-send",
 )
 
 
@@ -55,7 +56,13 @@ def test_no_other_user_sends_anything_to_the_manager(address: str) -> None:
 
         bus._bus.add_message_handler(hear)
         for user in (NOBODY, 0):
-            words = ["--type=signal", f"--dest={bus._bus.unique_name}", "/a", "an.interface.Member", f"string:of {user}"]
+            words = [
+                "--type=signal",
+                f"--dest={bus._bus.unique_name}",
+                "/a",
+                "an.interface.Member",
+                f"string:of {user}",
+            ]
             sending = await asyncio.create_subprocess_exec("dbus-send", f"--bus={address}", *words, user=user, cwd="/")
             assert await sending.wait() == 0
         async with asyncio.timeout(30):

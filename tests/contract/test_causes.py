@@ -107,6 +107,7 @@ class Scene:
 
     def hears(self, name: str, *words: str) -> str:
         """Until one line of the node's log has all words: that line."""
+
         def line() -> str | None:
             lines = self.nodes[name].said()[self._marks.get(name, 0) :].splitlines()
             return next((each for each in lines if all(word in each for word in words)), None)

@@ -68,8 +68,14 @@ class Talk:
         """Everything was delivered, and no view has changed."""
         for node in self.nodes:
             is_whole = self.driver.wait(lambda node=node: _own(self.driver, node) == self.said, PATIENCE_SECONDS)  # type: ignore[misc]
-            own, missed, seen = _own(self.driver, node), lost(self.driver, node), views(self.driver, node)[self.seen[node] :]
-            assert is_whole and missed == [], f"n{node} said {self.said} messages and got {own}; lost: {missed}; new views: {seen}"
+            own, missed, seen = (
+                _own(self.driver, node),
+                lost(self.driver, node),
+                views(self.driver, node)[self.seen[node] :],
+            )
+            assert is_whole and missed == [], (
+                f"n{node} said {self.said} messages and got {own}; lost: {missed}; new views: {seen}"
+            )
         for node in self.nodes:
             assert len(views(self.driver, node)) == self.seen[node], views(self.driver, node)
 

@@ -60,9 +60,15 @@ class Node:
     def shell(self, script: str) -> tuple[int, str]:
         """Run a script, and read its output to the end."""
         done = subprocess.run(
-            ["bash", "-c", script], cwd=self.directory, env=self.environment, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT, text=True, timeout=PATIENCE_SECONDS,
-        )  # fmt: skip
+            ["bash", "-c", script],
+            cwd=self.directory,
+            env=self.environment,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            timeout=PATIENCE_SECONDS,
+        )
         return done.returncode, done.stdout
 
     def worker(self) -> int:
@@ -73,7 +79,9 @@ class Node:
         self.worker()
         asked = len(self.store.asked)
         until(lambda: self.holder is None or len(self.store.asked) > asked, "the claim is renewed")
-        assert not any(isinstance(request, rq.Release) for request in self.store.asked), "it was released while the worker ran"
+        assert not any(isinstance(request, rq.Release) for request in self.store.asked), (
+            "it was released while the worker ran"
+        )
         (self.directory / "alive").unlink()
         until(lambda: self.holder is None, "it is released after the worker")
 
@@ -98,9 +106,6 @@ def crontab_command() -> str:
     return str(command)
 
 
-# ---- the name is held as long as the job runs --------------------------------------------------------------------------
-
-
 def test_a_daemon_keeps_the_name_but_not_the_caller_or_its_pipe(node: Node) -> None:
     daemon = "(setsid env -i sh worker <&- >&- 2>&- &); echo started; exit 3"
     assert node.shell(f"quorate claim job -- sh -c {shlex.quote(daemon)}") == (3, "started\n")
@@ -109,7 +114,9 @@ def test_a_daemon_keeps_the_name_but_not_the_caller_or_its_pipe(node: Node) -> N
 
 @soak
 def test_a_worker_that_outlives_sigterm_keeps_the_name(node: Node) -> None:
-    claim = node.start(QUORATE, "claim", "job", "--", "sh", "-c", """sh -c 'trap "touch heard" TERM; . ./worker'; true""")
+    claim = node.start(
+        QUORATE, "claim", "job", "--", "sh", "-c", """sh -c 'trap "touch heard" TERM; . ./worker'; true"""
+    )
     node.worker()
     claim.terminate()
     assert claim.wait(PATIENCE_SECONDS) == 128 + signal.SIGTERM
@@ -137,7 +144,9 @@ def test_a_lost_claim_kills_processes_in_other_sessions(node: Node) -> None:
 
 @soak
 def test_a_job_does_not_outlive_its_guardian_and_other_children_are_spared(node: Node) -> None:
-    claim = node.start("sh", "-c", "(while [ -e alive ]; do sleep 0.05; done; touch spared) & exec quorate claim job -- sh worker")
+    claim = node.start(
+        "sh", "-c", "(while [ -e alive ]; do sleep 0.05; done; touch spared) & exec quorate claim job -- sh worker"
+    )
     node.worker()
     (guardian,) = guardians(node.directory)
     os.kill(guardian, signal.SIGKILL)
@@ -146,8 +155,6 @@ def test_a_job_does_not_outlive_its_guardian_and_other_children_are_spared(node:
     until((node.directory / "spared").exists, "the shell's own child has lived on")
 
 
-# ---- lost answers --------------------------------------------------------------------------------------------------------
-
 LIBRARY = "import os, subprocess, sys, time\nfrom quorate import claims\nwith claims.claim('job'):\n    %s\n"
 
 
@@ -155,7 +162,11 @@ LIBRARY = "import os, subprocess, sys, time\nfrom quorate import claims\nwith cl
 @pytest.mark.parametrize("caller", ["command", "library"])
 def test_a_name_is_released_after_a_lost_answer(node: Node, caller: str) -> None:
     node.is_slow = True
-    words = (QUORATE, "claim", "job", "--", "touch", "ran") if caller == "command" else (sys.executable, "-c", LIBRARY % "pass")
+    words = (
+        (QUORATE, "claim", "job", "--", "touch", "ran")
+        if caller == "command"
+        else (sys.executable, "-c", LIBRARY % "pass")
+    )
     assert node.start(*words).wait(PATIENCE_SECONDS) == (75 if caller == "command" else 1)
     assert node.holder is not None
     node.is_slow = False
@@ -199,12 +210,11 @@ def test_a_refusal_leaves_no_guardian(node: Node) -> None:
     assert not guardians(node.directory) and len(node.store.asked) == 1
 
 
-# ---- scripts, cron and terminals -----------------------------------------------------------------------------------------
-
-
 @soak
 def test_the_command_inherits_what_it_would_without_a_claim(node: Node) -> None:
-    signals = "grep -E 'SigIgn|SigBlk' /proc/self/status | grep -o '.......$'"  # the C library uses higher ones for itself
+    signals = (
+        "grep -E 'SigIgn|SigBlk' /proc/self/status | grep -o '.......$'"  # the C library uses higher ones for itself
+    )
     (node.directory / "job").write_text(f"umask; echo ${{LC_CTYPE-unset}}; {signals}; cat - /dev/fd/7\n")
     (node.directory / "job").chmod(0o755)  # it has no line `#!`
     script = "umask 002; trap '' HUP; echo input | %s ./job 7< <(echo seven)"
@@ -215,7 +225,9 @@ def test_the_command_inherits_what_it_would_without_a_claim(node: Node) -> None:
 
 @soak
 def test_closed_standard_streams_stay_closed(node: Node) -> None:
-    assert node.shell("quorate claim job -- sh -c '[ ! -e /dev/fd/0 ] && [ ! -e /dev/fd/1 ] && exit 7' <&- >&- 2>&-") == (7, "")
+    assert node.shell(
+        "quorate claim job -- sh -c '[ ! -e /dev/fd/0 ] && [ ! -e /dev/fd/1 ] && exit 7' <&- >&- 2>&-"
+    ) == (7, "")
     assert node.holder is None
 
 
@@ -279,8 +291,6 @@ def test_a_command_in_a_pipeline_reads_from_the_terminal(node: Node) -> None:
     assert (node.directory / "answer").read_text() == "secret\n"
 
 
-# ---- the library ---------------------------------------------------------------------------------------------------------
-
 BLOCKS = {
     "child": "subprocess.Popen(['sh', 'worker'], env={})",
     "daemon": "os.system('(setsid sh worker &)')",
@@ -312,7 +322,9 @@ def test_a_fork_that_leaves_the_block_releases_nothing(node: Node) -> None:
 
 @soak
 def test_the_servers_of_multiprocessing_do_not_keep_the_name(node: Node) -> None:
-    block = "import multiprocessing; pool = multiprocessing.get_context('forkserver').Pool(1); pool.close(); pool.join()"
+    block = (
+        "import multiprocessing; pool = multiprocessing.get_context('forkserver').Pool(1); pool.close(); pool.join()"
+    )
     node.start(sys.executable, "-c", LIBRARY % block + "os.system('sh worker')")
     node.worker()
     until(lambda: node.holder is None, "it is released while the program runs on")

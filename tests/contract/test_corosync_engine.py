@@ -89,7 +89,9 @@ def test_a_frozen_corosync_alone_is_noticed_and_accuses_nobody(trio: CorosyncDri
         submit(trio, 1, token, b"missed by 3")
     assert trio.wait(lambda: len(delivered(trio, 2)) == 50, PATIENCE_SECONDS)
     corosync.send_signal(signal.SIGCONT)
-    assert trio.wait(lambda: any(isinstance(e, group.Diagnosis) and e.code == "paused" for e in trio.events(3)), PATIENCE_SECONDS)
+    assert trio.wait(
+        lambda: any(isinstance(e, group.Diagnosis) and e.code == "paused" for e in trio.events(3)), PATIENCE_SECONDS
+    )
     assert trio.wait(are_in(trio, (1, 2, 3), (1, 2, 3)), PATIENCE_SECONDS)
     assert views(trio, 1)[-1].transitional == (1, 2), "who missed messages did not come along"
     assert all(view.nodes == (1, 2, 3) for view in views(trio, 3)[seen:])

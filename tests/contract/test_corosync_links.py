@@ -15,7 +15,9 @@ from .real_corosync import CorosyncChanges, run
 
 _MISSING = real_corosync.missing()
 pytestmark = pytest.mark.skipif(bool(_MISSING), reason=_MISSING or "-")
-_QUIET_SECONDS = 12  # with pings that are too short, links die every few seconds; a new link is given up late for the first 9 s
+_QUIET_SECONDS = (
+    12  # with pings that are too short, links die every few seconds; a new link is given up late for the first 9 s
+)
 _FAILED_SECONDS = 4
 _LOSS = "add table inet t; add chain inet t i { type filter hook input priority 0; }; add rule inet t i iifname eth0 "
 
@@ -66,7 +68,9 @@ def test_lost_packets_and_busy_cores_cost_no_member(start: Start, busy_cores: No
             run("ip", "netns", "exec", driver.node(number).namespace, "nft", f"{_LOSS} numgen random mod 100 < 1 drop")
     before = {token_ms: ([0, 0], count(driver, "A new membership")) for token_ms, driver in drivers.items()}
     time.sleep(MINUTES * 60)
-    assert {token_ms: (count(driver, " is down"), count(driver, "A new membership")) for token_ms, driver in drivers.items()} == before
+    assert {
+        token_ms: (count(driver, " is down"), count(driver, "A new membership")) for token_ms, driver in drivers.items()
+    } == before
 
 
 @pytest.mark.parametrize(("fault", "token_ms"), [("cut", 1000), ("without its address", 2000)])

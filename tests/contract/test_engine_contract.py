@@ -148,7 +148,9 @@ def test_only_managers_that_joined_get_messages(driver: EngineDriver) -> None:
     )
     assert after.transitional == (1, 2) and views(driver, 3)[-1].transitional == (3,)
     submit(driver, 3, 1, b"late")
-    assert driver.wait(lambda: payloads(driver, 1)[-1:] == [b"late"] and payloads(driver, 3) == [b"late"], PATIENCE_SECONDS)
+    assert driver.wait(
+        lambda: payloads(driver, 1)[-1:] == [b"late"] and payloads(driver, 3) == [b"late"], PATIENCE_SECONDS
+    )
 
 
 def test_leaving_takes_its_place_in_the_order_and_answers_what_is_open(trio: EngineDriver) -> None:
@@ -181,7 +183,9 @@ def test_a_killed_node_is_lost_after_about_the_token(trio: EngineDriver) -> None
     assert comes(trio, are_in(trio, (2, 3), (2, 3)), 2 * TOKEN)
     assert trio.is_virtual or clock.now() - killed > 0.7 * TOKEN * SECOND
     together = views(trio, 2)[-1].transitional
-    assert together == (2, 3) if trio.is_virtual else 2 in together and 1 not in together  # a busy machine may part real ones for a moment
+    assert (
+        together == (2, 3) if trio.is_virtual else 2 in together and 1 not in together
+    )  # a busy machine may part real ones for a moment
 
 
 def test_an_orderly_stop_is_seen_at_once(trio: EngineDriver) -> None:
@@ -256,7 +260,9 @@ def test_room_is_told_and_kept(trio: EngineDriver) -> None:
 
 
 def test_the_status_tells_view_and_links(trio: EngineDriver) -> None:
-    assert trio.wait(lambda: trio.request(1, group.StatusAsked()) is None and _status(trio) is not None, PATIENCE_SECONDS)
+    assert trio.wait(
+        lambda: trio.request(1, group.StatusAsked()) is None and _status(trio) is not None, PATIENCE_SECONDS
+    )
     status = _status(trio)
     assert status is not None
     assert status.node == 1 and status.token_ms == TOKEN_MS and status.view is not None

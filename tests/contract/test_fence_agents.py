@@ -70,9 +70,14 @@ class Device:
 
     def call(self, *words: str, text: str = "") -> subprocess.CompletedProcess[str]:
         return subprocess.run(
-            [str(AGENTS / self.name), *words], input=text, capture_output=True, text=True, timeout=60, check=False,
+            [str(AGENTS / self.name), *words],
+            input=text,
+            capture_output=True,
+            text=True,
+            timeout=60,
+            check=False,
             env=self.environment,
-        )  # fmt: skip
+        )
 
     def ready(self) -> list[str]:
         """The options that reach the device, as words."""
@@ -129,7 +134,9 @@ class SerialSwitch(Device):
                 order, line = line.decode().strip(), b""
                 self.heard.append(order)
                 state = order.split()[0] if order.startswith(("on", "off")) else state
-                os.write(self._master, (f"outlet is {state}" if order.startswith("status") else "done").encode() + b"\r\n")
+                os.write(
+                    self._master, (f"outlet is {state}" if order.startswith("status") else "done").encode() + b"\r\n"
+                )
 
     def close(self) -> None:
         os.write(self._slave, b"\0")
@@ -183,8 +190,11 @@ class Witness(Device):
         token.write_text("secret")
         token.chmod(0o600)
         self.options = {
-            "url": f"http://127.0.0.1:{self._server.server_port}", "insecure": "true", "cluster": "pair", "token_file": str(token),
-        }  # fmt: skip
+            "url": f"http://127.0.0.1:{self._server.server_port}",
+            "insecure": "true",
+            "cluster": "pair",
+            "token_file": str(token),
+        }
 
     def close(self) -> None:
         self._server.shutdown()
@@ -207,9 +217,14 @@ UNCLEAR = (
     "--help", "-V", "-o off --delay soon", "-o off -n n1",
 )  # fmt: skip
 CLEAR = (
-    "-o off -n n2", "--action=off --plug=n2", "--action off --plug n2", "-ooff -nn2", "--act=OFF --port=n2 -q", "-vo off -n n2",
+    "-o off -n n2",
+    "--action=off --plug=n2",
+    "--action off --plug n2",
+    "-ooff -nn2",
+    "--act=OFF --port=n2 -q",
+    "-vo off -n n2",
     "-n n2 -o off --retry-on=1 --stonith-status-sleep 1",
-)  # fmt: skip
+)
 
 
 def test_no_power_is_cut_without_a_clear_word(device: Device) -> None:

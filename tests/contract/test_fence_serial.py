@@ -86,7 +86,9 @@ class Rig:
 
     def agent(self, **given: str) -> subprocess.CompletedProcess[str]:
         lines = "".join(f"{name}={value}\n" for name, value in ({"device": self.device} | given).items())
-        return subprocess.run([str(AGENT)], input=lines, capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False)
+        return subprocess.run(
+            [str(AGENT)], input=lines, capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False
+        )
 
     def silence(self) -> None:
         self._switch.kill()

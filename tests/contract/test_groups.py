@@ -187,9 +187,6 @@ def test_the_example_counts_alike_everywhere_though_a_node_is_killed(trio: RealC
     assert "the engine of this node has ended" in outputs[2].read_text()
 
 
-# ---- one engine: what programs may do to it --------------------------------------------------------------------------
-
-
 Dial = Callable[[], socket.socket]
 
 
@@ -293,7 +290,9 @@ def test_only_root_and_haclient_may_join_and_only_root_may_be_the_manager(lone: 
         "s = socket.socket(socket.AF_UNIX); s.settimeout(10); s.connect(sys.argv[1])\n"
         "try:\n    print(s.recv(1))\nexcept ConnectionError:\n    print(b'')\n"
     )
-    done = subprocess.run([sys.executable, "-c", program, str(path)], capture_output=True, text=True, timeout=PATIENCE_SECONDS)
+    done = subprocess.run(
+        [sys.executable, "-c", program, str(path)], capture_output=True, text=True, timeout=PATIENCE_SECONDS
+    )
     assert done.stdout.strip() == "b''", done.stderr
     lone.until(lambda: "client-refused" in node.said())
     assert node.view is not None

@@ -27,14 +27,28 @@ OF_THE_COURIER[LAST] = OF_THE_COURIER[NEWER]
 LATE = {
     "quorate.host.alerts.receiver": "run",  # the receiver of answers is started again
     "quorate.host.remote.calls": "Calls",  # the first remote node is configured
-    **{f"quorate.host.arbiters.{kind}": "Driver" for kind in ("command", "disk", "lock", "reference", "witness")},  # an arbiter is added
+    **{
+        f"quorate.host.arbiters.{kind}": "Driver" for kind in ("command", "disk", "lock", "reference", "witness")
+    },  # an arbiter is added
 }
 STARTED = (  # in a new process, by the name of the module or by its path; the updater watches its own file
-    "command.py", "console/proving/worker.py", "host/agents/resident_program.py", "host/alerts/launch.py", "host/disk/service.py",
-    "host/engine/corosync.py", "host/engine/heartbeat.py", "host/readiness/look.py", "checks/sandbox_init.py",
-    "host/slowness/look.py", "host/supervisor/resumed.py", "host/supervisor/trial.py", "host/update/service.py",
-    "host/watchdog/feeder.py", "tools/cli/__main__.py", "tools/report/recordings.py",
-)  # fmt: skip
+    "command.py",
+    "console/proving/worker.py",
+    "host/agents/resident_program.py",
+    "host/alerts/launch.py",
+    "host/disk/service.py",
+    "host/engine/corosync.py",
+    "host/engine/heartbeat.py",
+    "host/readiness/look.py",
+    "checks/sandbox_init.py",
+    "host/slowness/look.py",
+    "host/supervisor/resumed.py",
+    "host/supervisor/trial.py",
+    "host/update/service.py",
+    "host/watchdog/feeder.py",
+    "tools/cli/__main__.py",
+    "tools/report/recordings.py",
+)
 SUPERVISOR = """
 import importlib, os, sys, traceback
 old, new, *late = sys.argv[1:]
@@ -108,7 +122,9 @@ def modules_of(release: str, place: Path) -> str:
 
 
 def output_of(script: str, *words: str, **variables: str) -> bytes:
-    done = subprocess.run([sys.executable, "-BPc", script, *words], env={**os.environ, **variables}, capture_output=True, check=False)
+    done = subprocess.run(
+        [sys.executable, "-BPc", script, *words], env={**os.environ, **variables}, capture_output=True, check=False
+    )
     assert done.returncode == 0, done.stderr.decode()
     return done.stdout
 
@@ -125,7 +141,9 @@ def test_the_programs_that_the_last_release_starts_are_where_it_looks_for_them()
     assert [name for name in STARTED if not (TOP / "src/quorate" / name).is_file()] == []
 
 
-@pytest.mark.parametrize("text", [TOML, "links = 3", "links = [", TOML.replace("fd00::2", "far")], ids=["good", "shape", "cut", "address"])
+@pytest.mark.parametrize(
+    "text", [TOML, "links = 3", "links = [", TOML.replace("fd00::2", "far")], ids=["good", "shape", "cut", "address"]
+)
 def test_a_keeper_of_the_last_release_finds_the_heartbeat_addresses(old: str, tmp_path: Path, text: str) -> None:
     config = tmp_path / "quorate.toml"
     config.write_text(text)

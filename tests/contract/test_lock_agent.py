@@ -28,7 +28,14 @@ from .lock_service import LockServiceProcess, write_certificate
 AGENT = Path(__file__).resolve().parents[2] / "agents/resource/quorate/lock"
 SUCCESS, GENERIC, PERM, INSTALLED, CONFIGURED, NOT_RUNNING = 0, 1, 4, 5, 6, 7
 # 6 s of lease: gives up 4.94 s after the last good question
-TIMES = {"lease_ms": 6000, "interval_ms": 200, "timeout_ms": 1500, "stop_ms": 500, "notice_ms": 500, "drift_ppm": 10_000}
+TIMES = {
+    "lease_ms": 6000,
+    "interval_ms": 200,
+    "timeout_ms": 1500,
+    "stop_ms": 500,
+    "notice_ms": 500,
+    "drift_ppm": 10_000,
+}
 GIVE_UP_MS = 4940
 PLAIN = "lease_ms = 6000\n[[plain.clients]]\nname = 'n1'\naddress = '127.0.0.1'\n[[plain.clients]]\nname = 'n2'\naddress = '127.0.0.1'"
 
@@ -51,9 +58,13 @@ class Agent:
         stub.write_text(f'#!/bin/sh\necho "$@" >>{self.called}\n')
         stub.chmod(0o755)
         fields = {
-            "url": service.url, "lock": directory.name[:40], "token_file": service.token_file(node),
-            "ca_file": service.certificate, **TIMES, **parameters,
-        }  # fmt: skip
+            "url": service.url,
+            "lock": directory.name[:40],
+            "token_file": service.token_file(node),
+            "ca_file": service.certificate,
+            **TIMES,
+            **parameters,
+        }
         self.environment = {
             "PATH": f"{self.directory}:/usr/sbin:/usr/bin:/sbin:/bin",
             "HA_RSCTMP": str(self.directory),
@@ -64,7 +75,9 @@ class Agent:
 
     def __call__(self, action: str, timeout_ms: int = 60_000) -> tuple[int, str]:
         environment = {**self.environment, "OCF_RESKEY_CRM_meta_timeout": str(timeout_ms)}
-        done = subprocess.run([AGENT, action], env=environment, capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False)
+        done = subprocess.run(
+            [AGENT, action], env=environment, capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False
+        )
         return done.returncode, done.stderr.strip()
 
     def state(self) -> dict[str, object]:
@@ -126,9 +139,21 @@ def test_metadata_names_every_parameter_and_action():
     root = ElementTree.fromstring(done.stdout)
     assert root.get("name") == "lock"
     assert {each.get("name") for each in root.iter("parameter")} == {
-        "url", "lock", "interface", "client", "token_file", "ca_file", "insecure", "lease_ms", "interval_ms", "timeout_ms", "stop_ms",
-        "notice_ms", "drift_ppm", "on_loss",
-    }  # fmt: skip
+        "url",
+        "lock",
+        "interface",
+        "client",
+        "token_file",
+        "ca_file",
+        "insecure",
+        "lease_ms",
+        "interval_ms",
+        "timeout_ms",
+        "stop_ms",
+        "notice_ms",
+        "drift_ppm",
+        "on_loss",
+    }
     assert {"start", "stop", "monitor", "validate-all"} <= {each.get("name") for each in root.iter("action")}
 
 
@@ -341,8 +366,9 @@ def test_a_token_that_others_may_read_is_refused(tmp_path: Path, running: LockSe
     path.write_text("qa_x\n")
     path.chmod(0o644)
     assert Agent(tmp_path, "n1", running, token_file=path)("start") == (
-        PERM, f"ocf-exit-reason:token_file {path}: others may touch it; chmod 600 it",
-    )  # fmt: skip
+        PERM,
+        f"ocf-exit-reason:token_file {path}: others may touch it; chmod 600 it",
+    )
 
 
 def test_a_certificate_that_is_not_accepted_fails_the_start_in_one_sentence(

@@ -71,9 +71,6 @@ def say(service: LockServiceProcess, client: str, what: str) -> tuple[int, str]:
     return answer.status, answer.body.decode()
 
 
-# ---- the JSON interface -----------------------------------------------------------------------------------------------
-
-
 def test_a_lease_from_acquiring_to_releasing(running: LockServiceProcess):
     status, told = post(running, "one", operation="acquire", epoch=7, lineage=3)
     assert (status, told["outcome"], told["owner"], told["epoch"]) == (200, "granted", "n1", 7)
@@ -156,7 +153,9 @@ def test_metrics_and_documentation_are_served(running: LockServiceProcess):
 def check_described(described: dict[str, Any], method: str, status: int, told: dict[str, Any]) -> None:
     """An answer has all that a client generated from the description reads, and nothing else."""
     answers = described["paths"]["/v1/locks/{name}"][method.lower()]["responses"]
-    name = answers.get(str(status), answers["default"])["content"]["application/json"]["schema"]["$ref"].rpartition("/")[2]
+    name = answers.get(str(status), answers["default"])["content"]["application/json"]["schema"]["$ref"].rpartition(
+        "/"
+    )[2]
     schema = described["components"]["schemas"][name]
     assert set(schema["required"]) <= set(told) <= set(schema["properties"]), (method, status, told)
 
@@ -244,9 +243,6 @@ def test_answers_do_not_wait_for_acknowledgements(running: LockServiceProcess):
     assert asyncio.run(hundred()) < 30_000_000
 
 
-# ---- the plain interface ------------------------------------------------------------------------------------------------
-
-
 def test_the_plain_interface_answers_in_its_fixed_words(running: LockServiceProcess):
     assert say(running, "a", "lock") == (200, "ok")
     assert say(running, "a", "lock") == (200, "ok,update")
@@ -256,8 +252,9 @@ def test_the_plain_interface_answers_in_its_fixed_words(running: LockServiceProc
     assert say(running, "a", "updatelock") == (200, "ok,update")
     held = (403, "lock is hold by other")  # asked with a pause: else a client is refused
     assert until(lambda: next((said for said in [say(running, "b", "lock")] if said != held), None), pause=0.1) == (
-        200, "ok,grab lock",
-    )  # fmt: skip
+        200,
+        "ok,grab lock",
+    )
     assert say(running, "b", "unlock") == (200, "ok,unlock")
     assert say(running, "b", "unlock")[0] == 200
 
@@ -273,16 +270,19 @@ def test_the_plain_locks_are_not_the_clusters(running: LockServiceProcess):
     say(running, "a", "unlock")
 
 
-# ---- the driver -----------------------------------------------------------------------------------------------------------
-
-
 def driver(tmp_path: Path, url: str, token_file: Path, server_ca: Path | None, **options: str) -> Driver:
     given = {"url": url, "token_file": str(token_file), "server_ca": str(server_ca or ""), **options}
     arbiter = Arbiter(name="outside", kind="lock", timeout_ms=700, options={k: v for k, v in given.items() if v})
     around = Surroundings(
-        cluster="demo", node="n1", node_id=1, boot_id="b", nodes=(("n1", 1), ("n2", 2)), run_dir=tmp_path, state_dir=tmp_path,
+        cluster="demo",
+        node="n1",
+        node_id=1,
+        boot_id="b",
+        nodes=(("n1", 1), ("n2", 2)),
+        run_dir=tmp_path,
+        state_dir=tmp_path,
         secret=b"",
-    )  # fmt: skip
+    )
     return Driver(arbiter, around)
 
 
@@ -319,9 +319,12 @@ def test_the_driver_asks_what_the_core_wants_to_know(tmp_path: Path, running: Lo
     assert (held.verdict, held.holder, held.token) == (Verdict.HELD, "n1", granted.token)
     assert (stale.verdict, stale.lineage, stale.epoch) == (Verdict.STALE, 1, 1)
     renewed, wrong, released, again = asked(
-        first, question(Operation.RENEW, token=granted.token), question(Operation.RENEW, token=granted.token + 1),
-        question(Operation.RELEASE, token=granted.token), question(Operation.RELEASE, token=granted.token),
-    )  # fmt: skip
+        first,
+        question(Operation.RENEW, token=granted.token),
+        question(Operation.RENEW, token=granted.token + 1),
+        question(Operation.RELEASE, token=granted.token),
+        question(Operation.RELEASE, token=granted.token),
+    )
     assert [each.verdict for each in (renewed, released, again)] == [Verdict.GRANTED, Verdict.FREE, Verdict.FREE]
     assert wrong.verdict is Verdict.HELD
     assert renewed.token == granted.token
@@ -440,9 +443,6 @@ def test_options_that_cannot_be_used_are_named(
     with pytest.raises(ValueError, match="^arbiter outside: ") as caught:
         Driver(Arbiter(name="outside", kind="lock", options=given), around)
     assert words in str(caught.value)
-
-
-# ---- the command ----------------------------------------------------------------------------------------------------------
 
 
 def _command(*arguments: str) -> subprocess.CompletedProcess[str]:

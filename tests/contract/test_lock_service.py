@@ -63,7 +63,7 @@ class Recorder:
                 token=self.tokens[lock],
                 told=told,
                 holder=holder,
-            )  # fmt: skip
+            )
         )
         if outcome == "granted":
             self.tokens[lock] = told
@@ -124,9 +124,15 @@ main(sys.argv[1:])
 
 
 def record(
-    directory: Path, *, rounds: int, seconds: float, seed: int, program: str = "", top: str = "ttl_max_ms = 2000",
+    directory: Path,
+    *,
+    rounds: int,
+    seconds: float,
+    seed: int,
+    program: str = "",
+    top: str = "ttl_max_ms = 2000",
     leases: dict[str, int] = LOCKS,
-) -> tuple[list[Recorder], list[Restart]]:  # fmt: skip
+) -> tuple[list[Recorder], list[Restart]]:
     """Clients ask from before the first kill until some time after the last restart, however long a restart takes here."""
 
     async def all_of_it(service: LockServiceProcess) -> tuple[list[Recorder], list[Restart]]:
@@ -194,14 +200,15 @@ def test_a_service_that_forgets_at_its_restart_is_found(tmp_path: Path):
     assert any(first_impossible(calls, restarts) for calls in histories)
 
 
-# ---- the checker bites ----------------------------------------------------------------------------------------------------
-
-
 def call(client: str, operation: str, called: int, returned: int, outcome: str, **fields: object) -> Call:
     return Call(
-        client=client, operation=operation, called=called * MS, returned=returned * MS, outcome=outcome,
+        client=client,
+        operation=operation,
+        called=called * MS,
+        returned=returned * MS,
+        outcome=outcome,
         **{"ttl_ms": 100, **fields},  # type: ignore[arg-type]
-    )  # fmt: skip
+    )
 
 
 GOOD = (

@@ -50,9 +50,13 @@ def troubles() -> Iterator[bytes]:
     """All that an alert is about, in clusters of their own."""
     question = OpenQuestion(id="takeover:db2:b", node="db2", words=("now", "no"), text="db2 was lost")
     ill = msgspec.structs.replace(
-        NODE_LOST, cluster="ill", rights=(), fences=(clusters.fence("failed"),), arbiters=(clusters.arbiter("silent"),),
+        NODE_LOST,
+        cluster="ill",
+        rights=(),
+        fences=(clusters.fence("failed"),),
+        arbiters=(clusters.arbiter("silent"),),
         questions=(question,),
-    )  # fmt: skip
+    )
     drbd = Drbd(resources=resources_of(DRBD), split_brains=(("data", "0"),))
     yield text(facts(ill, missing=frozenset({"/dev/shared"}), drbd=drbd))
     states = clusters.state(1, clusters.ON_DB1) + clusters.state(2, clusters.ON_DB2)
@@ -69,7 +73,9 @@ def troubles() -> Iterator[bytes]:
 def with_a_set_away() -> bytes:
     """md11 runs on db2, and lacks a disk."""
     agent = 'class="ocf" provider="heartbeat" type="makeRAID"'
-    ran = clusters.history("md11", ("start", 0), ("monitor", 190)).replace('type="Dummy" class="ocf" provider="pacemaker"', agent)
+    ran = clusters.history("md11", ("start", 0), ("monitor", 190)).replace(
+        'type="Dummy" class="ocf" provider="pacemaker"', agent
+    )
     given = f'<instance_attributes id="md11-a">{clusters.pair("set", "md11")}</instance_attributes>'
     made = monitored("md11", given, "ocf:heartbeat:makeRAID")
     found = clusters.demo_cib(clusters.state(1, clusters.ON_DB1) + clusters.state(2, clusters.ON_DB2 + ran)).decode()
@@ -90,8 +96,6 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Prometheus]:
     with prometheus.prometheus(place, targets, (impatient,)) as found:
         yield found
 
-
-# ---- the exporter's dashboards ---------------------------------------------------------------------------------------
 
 VOTES = 'ha_cluster_corosync_quorum_votes{instance="$dc_instance",type="%s"}'
 NODE_STATES = dict.fromkeys(("maintenance", "pending", "shutdown", "standby", "standby_onfail", "unclean"), 0) | {
@@ -115,10 +119,16 @@ DISK = {"/dev/shared healthy": 1}
 DETAILS: dict[str, tuple[object, object, object]] = {
     'count(ha_cluster_pacemaker_nodes{instance="$dc_instance", status="online"} == 1) / '
     'count(count(ha_cluster_pacemaker_nodes{instance="$dc_instance"}) by (node))': (1, 1 / 2, 1),
-    'sum(ha_cluster_pacemaker_nodes{status="unclean", instance="$dc_instance"}) by (node)':
-        ({"db1": 0, "db2": 0}, {"db1": 0, "db2": 1}, {"db1": 0, "db2": 0}),
-    'sum(ha_cluster_pacemaker_nodes{status="online", instance="$dc_instance"}) by (node)':
-        ({"db1": 1, "db2": 1}, {"db1": 1, "db2": 0}, {"db1": 1, "db2": 1}),
+    'sum(ha_cluster_pacemaker_nodes{status="unclean", instance="$dc_instance"}) by (node)': (
+        {"db1": 0, "db2": 0},
+        {"db1": 0, "db2": 1},
+        {"db1": 0, "db2": 0},
+    ),
+    'sum(ha_cluster_pacemaker_nodes{status="online", instance="$dc_instance"}) by (node)': (
+        {"db1": 1, "db2": 1},
+        {"db1": 1, "db2": 0},
+        {"db1": 1, "db2": 1},
+    ),
     'sum(ha_cluster_pacemaker_nodes{instance="$dc_instance"}) by (type)': ({"member": 5}, {"member": 5}, {"member": 5}),
     'count(ha_cluster_pacemaker_resources{instance="$dc_instance", status="active"} == 1) / '
     'count(count(ha_cluster_pacemaker_resources{instance="$dc_instance"}) by (resource,node))': (6 / 7, 6 / 7, 4 / 6),
@@ -129,22 +139,43 @@ DETAILS: dict[str, tuple[object, object, object]] = {
     'ha_cluster_corosync_quorate{instance="$dc_instance"}': (1, 1, 1),
     'ha_cluster_corosync_ring_errors{instance="$dc_instance"}': (0, 0, 1),
     'ha_cluster_pacemaker_config_last_change{instance="$dc_instance"} * 1000': (CHANGED_AT * 1000,) * 3,
-    'sum(ha_cluster_pacemaker_nodes{instance="$dc_instance"}) by (status)':
-        (NODE_STATES | {"online": 2}, NODE_STATES | {"online": 1, "unclean": 1}, NODE_STATES | {"online": 2}),
-    'sum(ha_cluster_pacemaker_resources{instance="$dc_instance"}) by (status)':
-        (RESOURCE_STATES | {"active": 6}, RESOURCE_STATES | {"active": 6, "failed": 1}, RESOURCE_STATES | {"active": 4}),
-    'sum(ha_cluster_pacemaker_resources{instance="$dc_instance"} == 1) by(resource, node, status, role, agent)':
-        (EVERYWHERE, EVERYWHERE | {"db1 site started failed": 1}, ON_BOTH),
-    'sum(ha_cluster_pacemaker_migration_threshold{instance="$dc_instance"}) by(resource, node)':
-        (dict.fromkeys(HISTORIES, 1e6), dict.fromkeys(HISTORIES[:4], 1e6), dict.fromkeys(HISTORIES, 1e6)),
-    'sum(ha_cluster_pacemaker_fail_count{instance="$dc_instance"}) by(resource, node)':
-        (dict.fromkeys(HISTORIES, 0), dict.fromkeys(HISTORIES[:4], 0) | {"db1 site": 2}, dict.fromkeys(HISTORIES, 0)),
-    'ha_cluster_pacemaker_node_attributes{instance="$dc_instance"}':
-        ({"api-token db1 ******": 1, "pgsql-status db1 PRI": 1, "pgsql-status db2 HS": 1}, {}, {}),
-    'clamp_min(clamp_max(ha_cluster_pacemaker_location_constraints{instance="$dc_instance"}, 1000000), -1000000)': (CONSTRAINTS,) * 3,
+    'sum(ha_cluster_pacemaker_nodes{instance="$dc_instance"}) by (status)': (
+        NODE_STATES | {"online": 2},
+        NODE_STATES | {"online": 1, "unclean": 1},
+        NODE_STATES | {"online": 2},
+    ),
+    'sum(ha_cluster_pacemaker_resources{instance="$dc_instance"}) by (status)': (
+        RESOURCE_STATES | {"active": 6},
+        RESOURCE_STATES | {"active": 6, "failed": 1},
+        RESOURCE_STATES | {"active": 4},
+    ),
+    'sum(ha_cluster_pacemaker_resources{instance="$dc_instance"} == 1) by(resource, node, status, role, agent)': (
+        EVERYWHERE,
+        EVERYWHERE | {"db1 site started failed": 1},
+        ON_BOTH,
+    ),
+    'sum(ha_cluster_pacemaker_migration_threshold{instance="$dc_instance"}) by(resource, node)': (
+        dict.fromkeys(HISTORIES, 1e6),
+        dict.fromkeys(HISTORIES[:4], 1e6),
+        dict.fromkeys(HISTORIES, 1e6),
+    ),
+    'sum(ha_cluster_pacemaker_fail_count{instance="$dc_instance"}) by(resource, node)': (
+        dict.fromkeys(HISTORIES, 0),
+        dict.fromkeys(HISTORIES[:4], 0) | {"db1 site": 2},
+        dict.fromkeys(HISTORIES, 0),
+    ),
+    'ha_cluster_pacemaker_node_attributes{instance="$dc_instance"}': (
+        {"api-token db1 ******": 1, "pgsql-status db1 PRI": 1, "pgsql-status db2 HS": 1},
+        {},
+        {},
+    ),
+    'clamp_min(clamp_max(ha_cluster_pacemaker_location_constraints{instance="$dc_instance"}, 1000000), -1000000)': (
+        CONSTRAINTS,
+    )
+    * 3,
     'count(ha_cluster_sbd_devices{instance="$dc_instance"}) by (device,status)': (DISK, DISK, DISK),
     'count(ha_cluster_sbd_devices{instance="$dc_instance",status="healthy"}) by (device,status)': (DISK, DISK, DISK),
-}  # fmt: skip
+}
 OVERVIEW: dict[str, tuple[object, object, object]] = {
     'count(count(ha_cluster_pacemaker_nodes{status="online"} == 1) by (job,node)) by (job) / '
     "count(count(ha_cluster_pacemaker_nodes) by (job,node)) by (job)": (1, 1 / 2, 1),
@@ -153,11 +184,18 @@ OVERVIEW: dict[str, tuple[object, object, object]] = {
     'count(ha_cluster_sbd_devices{status="healthy"}) by (job) / count(ha_cluster_sbd_devices) by (job)': (1, 1, 1),
     "count(ha_cluster_corosync_quorate == 1) by (job) / count(ha_cluster_corosync_quorate) by (job)": (1, 1, 1),
     'count(count(ha_cluster_pacemaker_nodes{status="online"} == 1) by (node,job)) by (job)': (2, 1, 2),
-    'count(count(ha_cluster_pacemaker_resources{status="active"} == 1) by (resource,node,job)) by (job,node)':
-        ({"db1": 4, "db2": 2}, {"db1": 4, "db2": 2}, {"db1": 3, "db2": 1}),
-    'count(ha_cluster_sbd_devices{status="healthy"}) by (job) / count(count(ha_cluster_sbd_devices) by (instance,job)) by (job)': (1, 1, 1),
+    'count(count(ha_cluster_pacemaker_resources{status="active"} == 1) by (resource,node,job)) by (job,node)': (
+        {"db1": 4, "db2": 2},
+        {"db1": 4, "db2": 2},
+        {"db1": 3, "db2": 1},
+    ),
+    'count(ha_cluster_sbd_devices{status="healthy"}) by (job) / count(count(ha_cluster_sbd_devices) by (instance,job)) by (job)': (
+        1,
+        1,
+        1,
+    ),
     "sum(ha_cluster_corosync_quorate) by (job) / count(ha_cluster_corosync_quorate) by (job)": (1, 1, 1),
-}  # fmt: skip
+}
 
 
 def check(server: Prometheus, job: str, query: str, expected: object) -> None:
@@ -189,9 +227,6 @@ def test_each_panel_of_the_own_dashboard_shows_something(server: Prometheus, pan
         assert server.get("query", query=target["expr"].replace("$cluster", "ill"))["result"]
 
 
-# ---- the form of the page, and the alerts -------------------------------------------------------------------------------
-
-
 @pytest.mark.parametrize("reply", [*JOBS.values(), None])
 def test_promtool_has_nothing_to_say_of_the_page(reply: StatusReply | None) -> None:
     known = Drbd(resources=resources_of(DRBD), split_brains=(("data", "0"),))
@@ -205,27 +240,51 @@ def test_each_alert_fires_and_names_what_it_is_about(server: Prometheus) -> None
     assert len(rules) > 10
     assert {rule["labels"]["severity"] for rule in rules} == {"critical", "warning", "info"}
     names = {rule["name"] for rule in rules}
-    alerts = until(lambda: (found := server.get("alerts")["alerts"]) and {each["labels"]["alertname"] for each in found} == names and found,
-                   lambda: names - {each["labels"]["alertname"] for each in server.get("alerts")["alerts"]}, pause=0.5)  # fmt: skip
+    alerts = until(
+        lambda: (
+            (found := server.get("alerts")["alerts"])
+            and {each["labels"]["alertname"] for each in found} == names
+            and found
+        ),
+        lambda: names - {each["labels"]["alertname"] for each in server.get("alerts")["alerts"]},
+        pause=0.5,
+    )
     texts = [each["annotations"][part] for each in alerts for part in ("summary", "description")]
     assert [
         one for one in texts if "no value" in one or "error" in one.split("`")[0] or "  " in one or one.endswith(" ")
     ] == []
     # Without `for`, one scrape that a busy machine has missed is an alert, until the next one.
-    until(lambda: all(each["labels"].get("job") != "healthy" for each in server.get("alerts")["alerts"]), "a false alert", pause=0.5)
-    assert {name for each in alerts if not each["labels"].get("cluster") for name in [each["labels"]["alertname"]]} == set()
+    until(
+        lambda: all(each["labels"].get("job") != "healthy" for each in server.get("alerts")["alerts"]),
+        "a false alert",
+        pause=0.5,
+    )
+    assert {
+        name for each in alerts if not each["labels"].get("cluster") for name in [each["labels"]["alertname"]]
+    } == set()
 
 
 def check_firing(place: Path, page: bytes, minutes: int, expected: str, *, silent_after: int = 0) -> None:
     """Which alerts fire if a node has told the same for so long. `silent_after`: minutes after which it does not answer any more."""
     rules, step = ALERTS.read_text(), 60 if minutes > 600 else 1
     labels = {"job": "shop", "instance": "192.0.2.1:9664"}
-    samples = [each for family in text_string_to_metric_families(page.decode()) for each in family.samples if each.name in rules]
+    samples = [
+        each
+        for family in text_string_to_metric_families(page.decode())
+        for each in family.samples
+        if each.name in rules
+    ]
     told, silence = silent_after or minutes // step + 1, f" _x{minutes}" if silent_after else ""
-    series = [_series(each.name, {**each.labels, **labels}, f"{min(each.value, 1e6)}x{told}{silence}") for each in samples]
+    series = [
+        _series(each.name, {**each.labels, **labels}, f"{min(each.value, 1e6)}x{told}{silence}") for each in samples
+    ]
     series.append(_series("up", labels, f"1x{told} 0x{minutes}"))
     firing = [{"labels": f'{{alertname="Quorate{name}"}}', "value": 1} for name in expected.split()]
-    asked = {"expr": 'group by (alertname) (ALERTS{alertstate="firing"})', "eval_time": f"{minutes}m", "exp_samples": firing}
+    asked = {
+        "expr": 'group by (alertname) (ALERTS{alertstate="firing"})',
+        "eval_time": f"{minutes}m",
+        "exp_samples": firing,
+    }
     case = {"interval": f"{step}m", "input_series": series, "promql_expr_test": [asked]}
     file = place / "test.yml"
     file.write_text(json.dumps({"rule_files": [str(ALERTS)], "evaluation_interval": f"{step}m", "tests": [case]}))
@@ -234,26 +293,35 @@ def check_firing(place: Path, page: bytes, minutes: int, expected: str, *, silen
 
 
 def _series(name: str, labels: dict[str, str], values: str) -> dict[str, str]:
-    return {"series": f"{name}{{{','.join(f'{label}={json.dumps(value)}' for label, value in labels.items())}}}", "values": values}
+    return {
+        "series": f"{name}{{{','.join(f'{label}={json.dumps(value)}' for label, value in labels.items())}}}",
+        "values": values,
+    }
 
 
-@pytest.mark.parametrize(("reply", "minutes", "expected"), [
-    (HEALTHY, 3 * 24 * 60, ""),
-    (NODE_LOST, 1, "ResourceFailed"),
-    (NODE_LOST, 4, "NodeUnclean ResourceFailed ServiceDown"),
-    (NODE_LOST, 20, "NodeOffline NodeUnclean ResourceFailed ServiceDown Warnings"),
-    (STOPPED, 20, "LinkDown Warnings"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("reply", "minutes", "expected"),
+    [
+        (HEALTHY, 3 * 24 * 60, ""),
+        (NODE_LOST, 1, "ResourceFailed"),
+        (NODE_LOST, 4, "NodeUnclean ResourceFailed ServiceDown"),
+        (NODE_LOST, 20, "NodeOffline NodeUnclean ResourceFailed ServiceDown Warnings"),
+        (STOPPED, 20, "LinkDown Warnings"),
+    ],
+)
 def test_alerts_wait_for_what_passes_by_itself(reply: StatusReply, minutes: int, expected: str, tmp_path: Path) -> None:
     check_firing(tmp_path, page_of(reply, 1), minutes, expected)
 
 
-@pytest.mark.parametrize(("name", "minutes", "expected"), [
-    ("a service is being started", 30, ""),  # longer than its time-out it cannot take
-    ("a service has failed on every node", 1, "ResourceFailed"),
-    ("a service has failed on every node", 4, "ResourceFailed ServiceDown"),
-    ("a service runs on two nodes", 2, "Verdict"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("name", "minutes", "expected"),
+    [
+        ("a service is being started", 30, ""),  # longer than its time-out it cannot take
+        ("a service has failed on every node", 1, "ResourceFailed"),
+        ("a service has failed on every node", 4, "ResourceFailed ServiceDown"),
+        ("a service runs on two nodes", 2, "Verdict"),
+    ],
+)
 def test_a_person_is_called_when_nobody_else_repairs_it(name: str, minutes: int, expected: str, tmp_path: Path) -> None:
     state, more, _ = MATRIX[name]
     check_firing(tmp_path, text(facts(state.reply(**more))), minutes, expected)
@@ -267,11 +335,19 @@ def test_a_node_that_is_down_for_days_is_told_until_it_answers(tmp_path: Path) -
     check_firing(tmp_path, page_of(HEALTHY, 1), 3 * 24 * 60, "Down", silent_after=10)
 
 
-@pytest.mark.parametrize(("disk", "is_client", "expected"), [
-    ("UpToDate", False, ""), ("Diskless", True, ""), ("DUnknown", True, ""),
-    ("Diskless", False, "DrbdDegraded"), ("Outdated", False, "DrbdDegraded"),
-])  # fmt: skip
-def test_a_peer_without_a_disk_on_purpose_is_no_danger(disk: str, is_client: bool, expected: str, tmp_path: Path) -> None:
+@pytest.mark.parametrize(
+    ("disk", "is_client", "expected"),
+    [
+        ("UpToDate", False, ""),
+        ("Diskless", True, ""),
+        ("DUnknown", True, ""),
+        ("Diskless", False, "DrbdDegraded"),
+        ("Outdated", False, "DrbdDegraded"),
+    ],
+)
+def test_a_peer_without_a_disk_on_purpose_is_no_danger(
+    disk: str, is_client: bool, expected: str, tmp_path: Path
+) -> None:
     peer = {"volume": 0, "peer-disk-state": disk, "peer-client": is_client}
     told = json.dumps([{"name": "data", "connections": [{"peer-node-id": 2, "peer_devices": [peer]}]}]).encode()
     check_firing(tmp_path, text(facts(HEALTHY, drbd=Drbd(resources=resources_of(told)))), 30, expected)

@@ -149,15 +149,15 @@ def test_an_address_used_twice_shows_two_cards(network: Network) -> None:
             assert asyncio.run(neighbour.holders(shared, 0.6, interface_name="eth0")) == one
 
 
-def test_two_links_over_one_switch_are_no_address_used_twice(
-    network: Network, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_two_links_over_one_switch_are_no_address_used_twice(network: Network, monkeypatch: pytest.MonkeyPatch) -> None:
     """Each machine answers for all its addresses by both cards."""
     monkeypatch.setattr(link_watch, "LOOK_SECONDS", 0.5)
     second = {"node": "10.92.0.1", "gateway": "10.92.0.2"}
     for machine, own in second.items():
         there = network.namespace(machine)
-        network.run("switch", "ip", "link", "add", f"{machine}2", "type", "veth", "peer", "name", "eth1", "netns", there)
+        network.run(
+            "switch", "ip", "link", "add", f"{machine}2", "type", "veth", "peer", "name", "eth1", "netns", there
+        )
         network.run("switch", "ip", "link", "set", f"{machine}2", "master", "br0", "up")
         network.run(machine, "ip", "address", "add", f"{own}/24", "dev", "eth1")
         network.run(machine, "ip", "link", "set", "eth1", "up")

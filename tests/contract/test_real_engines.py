@@ -241,7 +241,9 @@ def test_what_cannot_start_says_so_in_a_sentence(tmp_path: Path, fault: str, sen
         assert sentence in node.said() and "Traceback" not in node.said()
 
 
-def test_engines_start_with_the_link_that_works_and_open_a_device_that_comes_later(tmp_path: Path, cable: Cable) -> None:
+def test_engines_start_with_the_link_that_works_and_open_a_device_that_comes_later(
+    tmp_path: Path, cable: Cable
+) -> None:
     devices = (tmp_path / "late-line", tmp_path / "other-line")
     devices[1].symlink_to(cable.devices[1])
     with RealCluster(tmp_path, 2, devices=(str(devices[0]), str(devices[1]))) as cluster:

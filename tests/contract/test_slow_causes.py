@@ -76,7 +76,10 @@ def test_an_agent_that_tries_again_and_again() -> None:
 def test_a_lock_whose_first_holder_has_ended(tmp_path: Path) -> None:
     """`/proc/locks` names the process that has ended."""
     lock = tmp_path / "lock"
-    with operation(f"exec 9>{lock}; flock 9; sleep 61 & disown; exec 9>&-; sleep 0.1") as holder, contextlib.ExitStack() as later:
+    with (
+        operation(f"exec 9>{lock}; flock 9; sleep 61 & disown; exec 9>&-; sleep 0.1") as holder,
+        contextlib.ExitStack() as later,
+    ):
         until(lambda: holder.poll() is not None)
         later.callback(subprocess.run, ["true"], check=False)
         process = later.enter_context(operation(f"exec 9>{lock}; flock 9"))
@@ -151,7 +154,10 @@ threading.Thread(target=serve).start()
 )
 def test_the_idle_main_thread_of_a_server_is_not_blamed(tmp_path: Path, main: str, worker: str) -> None:
     (tmp_path / "server.py").write_text(THREADED_SERVER.format(main=main, worker=worker))
-    with server(answers=False) as port, operation(f"exec {PYTHON} -IS {tmp_path}/server.py {tmp_path}/s {port}") as serving:
+    with (
+        server(answers=False) as port,
+        operation(f"exec {PYTHON} -IS {tmp_path}/server.py {tmp_path}/s {port}") as serving,
+    ):
         until(lambda: "nanosleep" in _stacks(serving.pid))
         with operation(f"curl -s --unix-socket {tmp_path}/s http://x/") as process:
             until(lambda: (tmp_path / "s.asked").exists() and "sys_poll" in _stacks(process.pid))
@@ -179,7 +185,7 @@ def test_a_server_in_the_foreground() -> None:
 def test_a_service_that_keeps_the_output_of_its_agent() -> None:
     """`$(...)` ends when nobody can write any more."""
     program = "import socket; s = socket.create_server(('127.0.0.1', 0)); s.accept()"
-    with operation(f"x=$({PYTHON} -IS -c \"{program}\" 2>&- & sleep 0.1)") as process:
+    with operation(f'x=$({PYTHON} -IS -c "{program}" 2>&- & sleep 0.1)') as process:
         until(lambda: "pipe_read" in _stacks(process.pid))
         search = ["pgrep", "-g", str(process.pid), "python"]
         daemon = int(until(lambda: subprocess.run(search, capture_output=True, check=False).stdout))
@@ -204,9 +210,6 @@ def test_a_log_that_takes_nothing(tmp_path: Path) -> None:
         with operation(f'{PYTHON} -IS -c "{program}"') as process:
             until(lambda: "unix_wait_for_peer" in _stacks(process.pid) or "unix_dgram_sendmsg" in _stacks(process.pid))
             says(process.pid, "takes-nothing", f"PID {os.getpid()}")
-
-
-# ---- processor and memory ----------------------------------------------------------------------------------------------------
 
 
 def test_an_agent_that_works() -> None:
@@ -240,14 +243,13 @@ def test_a_frozen_control_group_is_named_as_the_cause() -> None:
             (place / "freezer.state").write_text("THAWED")
 
 
-# ---- disks -------------------------------------------------------------------------------------------------------------------
-
-
 def test_a_slow_disk_is_named_as_the_cause(tmp_path: Path) -> None:
     with disk(tmp_path / "d") as (device, point), group("blkio") as place:
         number = Path(f"/sys/block/{Path(device).name}/dev").read_text().strip()
         (place / "blkio.throttle.write_bps_device").write_text(f"{number} 100000")
-        with operation(f"echo 0 >{place}/cgroup.procs; dd if=/dev/zero of={point}/x bs=16k count=200 oflag=direct") as process:
+        with operation(
+            f"echo 0 >{place}/cgroup.procs; dd if=/dev/zero of={point}/x bs=16k count=200 oflag=direct"
+        ) as process:
             until(lambda: does(process.pid, "dd", "D"))
             says(process.pid, "disk", device, f"{point}/x")
             (place / "blkio.throttle.write_bps_device").write_text(f"{number} 0")
@@ -285,9 +287,6 @@ def test_a_file_system_whose_program_is_silent(tmp_path: Path) -> None:
             says(process.pid, "file-system", str(tmp_path / "hung"), "fuse.silent")
 
 
-# ---- networks ----------------------------------------------------------------------------------------------------------------
-
-
 @pytest.fixture(scope="module")
 def namespace() -> Iterator[str]:
     with network() as name:
@@ -304,7 +303,9 @@ def test_a_name_server_that_is_silent(namespace: str, tmp_path: Path) -> None:
     (tmp_path / "resolv.conf").write_text("nameserver 10.98.0.9\noptions timeout:30\n")
     (tmp_path / "nsswitch.conf").write_text("hosts: dns\n")
     binds = "; ".join(f"mount --bind {tmp_path}/{name} /etc/{name}" for name in ("resolv.conf", "nsswitch.conf"))
-    with operation(f"{binds}; getent ahostsv4 db.example.com", "ip", "netns", "exec", namespace, "unshare", "-m") as process:
+    with operation(
+        f"{binds}; getent ahostsv4 db.example.com", "ip", "netns", "exec", namespace, "unshare", "-m"
+    ) as process:
         until(lambda: does(process.pid, "getent"))
         says(process.pid, "name-server", "10.98.0.9:53")
 
@@ -344,14 +345,14 @@ def test_a_server_that_reads_nothing() -> None:
 
 
 def test_a_server_whose_queue_is_full() -> None:
-    with socket.create_server(("127.0.0.1", 0), backlog=0) as listening, socket.create_connection(listening.getsockname()):
+    with (
+        socket.create_server(("127.0.0.1", 0), backlog=0) as listening,
+        socket.create_connection(listening.getsockname()),
+    ):
         port = listening.getsockname()[1]
         with operation(f"exec 5<>/dev/tcp/127.0.0.1/{port}") as process:
             until(lambda: "inet_stream_connect" in _stacks(process.pid))
             says(process.pid, "no-connection", f"127.0.0.1:{port}")
-
-
-# ---- other waits, and those for which there is no rule -------------------------------------------------------------------------
 
 
 def test_a_question_at_a_terminal() -> None:
@@ -390,7 +391,9 @@ def test_a_lock_of_an_open_file(tmp_path: Path) -> None:
 
 
 def test_a_deadlock_in_a_program_gets_no_sentence() -> None:
-    with operation(f'{PYTHON} -IS -c "import _thread; lock = _thread.allocate_lock(); lock.acquire(); lock.acquire()"') as process:
+    with operation(
+        f'{PYTHON} -IS -c "import _thread; lock = _thread.allocate_lock(); lock.acquire(); lock.acquire()"'
+    ) as process:
         until(lambda: "futex" in _stacks(process.pid))
         assert cause(look_at(process.pid)) is None
 

@@ -33,12 +33,23 @@ async def _cycle(agent: str, run_directory: Path, parameters: dict[str, str]) ->
     answers: list[list[Any]] = []
     for number, operation in enumerate(CYCLE):
         runner.perform(
-            fx.RunAgent(key=str(number), resource="t", agent_class="ocf", provider=provider, agent=name,
-                        operation=operation, interval_ms=0, timeout_ms=30_000, parameters=parameters,
-                        meta={"on_node": "here"})  # fmt: skip
+            fx.RunAgent(
+                key=str(number),
+                resource="t",
+                agent_class="ocf",
+                provider=provider,
+                agent=name,
+                operation=operation,
+                interval_ms=0,
+                timeout_ms=30_000,
+                parameters=parameters,
+                meta={"on_node": "here"},
+            )
         )
         answer = await got.get()
-        while isinstance(answer, (ev.ServiceNews, ev.AgentSlow)):  # that the address is gone, which `stop` was asked for
+        while isinstance(
+            answer, (ev.ServiceNews, ev.AgentSlow)
+        ):  # that the address is gone, which `stop` was asked for
             answer = await got.get()
         assert isinstance(answer, ev.AgentExited)
         answers.append([operation, answer.rc, answer.reason or answer.errors[-300:]])

@@ -34,7 +34,9 @@ def pair(place: Path) -> Iterator[list[tuple[WholeNode, Client]]]:
     for node in RealCluster(place, 2, token_ms=1000, stall_ms=STALL_MS).nodes:
         port = free_port()
         with node.config.open("a") as file:
-            file.write(f'[store]\nnodes = ["n1", "n2"]\nlisten = "127.0.0.1:{port}"\nallow = {{ "{ME}" = "/service/" }}\n')
+            file.write(
+                f'[store]\nnodes = ["n1", "n2"]\nlisten = "127.0.0.1:{port}"\nallow = {{ "{ME}" = "/service/" }}\n'
+            )
         made.append((WholeNode(node), Client(port)))
     for node, _ in made:
         node.start()
@@ -72,8 +74,15 @@ def test_a_key_that_one_node_has_won_is_seen_on_the_other_and_outlives_the_store
     members = until(lambda: tried(there, "/v3/cluster/member/list"), said)["members"]
     assert [member["clientURLs"] for member in members] == [[f"http://127.0.0.1:{there.port}"]]
     if os.geteuid() == 0:
-        facts = dict(line.split(":\t", 1) for line in Path(f"/proc/{first.children()['quorate-etcd']}/status").read_text().splitlines())
-        assert "0" not in facts["Uid"].split() + facts["Gid"].split() and not facts["Groups"].split() and not int(facts["CapPrm"], 16)
+        facts = dict(
+            line.split(":\t", 1)
+            for line in Path(f"/proc/{first.children()['quorate-etcd']}/status").read_text().splitlines()
+        )
+        assert (
+            "0" not in facts["Uid"].split() + facts["Gid"].split()
+            and not facts["Groups"].split()
+            and not int(facts["CapPrm"], 16)
+        )
     first.kill("quorate-store")
     renewed = until(lambda: tried(here, "/v3/lease/keepalive", {"ID": lease}), said)["result"]
     assert renewed["TTL"] == "60"

@@ -49,7 +49,9 @@ class StoreNode:
         environment = {key: value for key, value in os.environ.items() if key != "QUORATE_RUN"}
         environment["QUORATE_BOOT_ID"] = f"boot-{self.name}-{self.boot}-{os.getpid()}"
         shutil.rmtree(self.run, ignore_errors=True)  # a boot clears it
-        stepped = ["unshare", "--time", "--boottime", str(ahead), "--fork", "--kill-child"] if ahead and may_step() else []
+        stepped = (
+            ["unshare", "--time", "--boottime", str(ahead), "--fork", "--kill-child"] if ahead and may_step() else []
+        )
         command = [*stepped, sys.executable, "-m", "quorate.command", "run", "--config", str(self.node.config)]
         with open(self.node.directory / "stderr", "ab") as errors:
             self.process = subprocess.Popen(command, stderr=errors, env=environment, start_new_session=True)
@@ -100,7 +102,9 @@ def with_no_error(process: int, number: signal.Signals) -> None:
 def may_step() -> bool:
     """Whether this machine lets a process have another boot clock (a time namespace)."""
     probe = ["unshare", "--time", "--boottime", "60", "--fork", "true"]
-    return shutil.which("unshare") is not None and subprocess.run(probe, capture_output=True, check=False).returncode == 0
+    return (
+        shutil.which("unshare") is not None and subprocess.run(probe, capture_output=True, check=False).returncode == 0
+    )
 
 
 class Talk:
@@ -164,9 +168,14 @@ class Client:
 
     def _note(self, key: bytes, operation: str, called: int, outcome: str, **fields: int | str) -> None:
         call = Call(
-            client=self.name, operation=operation, called=called, returned=clock.now(), outcome=outcome, ttl_ms=FOR_EVER_MS,
+            client=self.name,
+            operation=operation,
+            called=called,
+            returned=clock.now(),
+            outcome=outcome,
+            ttl_ms=FOR_EVER_MS,
             **fields,  # type: ignore[arg-type]
-        )  # fmt: skip
+        )
         self.calls[key].append(call)
 
     async def _take(self, key: bytes) -> None:
@@ -178,7 +187,9 @@ class Client:
 
     async def _give_back(self, key: bytes) -> None:
         token = self._tokens[key]
-        answer, called = await self._ask(key, "release", rq.Do(Transaction((Compare(key, "created", token),), (Delete(key),))))
+        answer, called = await self._ask(
+            key, "release", rq.Do(Transaction((Compare(key, "created", token),), (Delete(key),)))
+        )
         if isinstance(answer, rq.TransactionDone):
             self._tokens[key] = 0
             self._note(key, "release", called, "released" if answer.succeeded else "lost", token=token)
@@ -224,11 +235,15 @@ async def lose_power(nodes: list[StoreNode], victim: StoreNode, ahead: int) -> N
 
     def is_lost() -> bool:
         reply = other.ask(protocol.StatusQuery(serial=1, cib=False))
-        return isinstance(reply, protocol.StatusReply) and any(each.name == victim.name and each.presence == "lost" for each in reply.nodes)
+        return isinstance(reply, protocol.StatusReply) and any(
+            each.name == victim.name and each.presence == "lost" for each in reply.nodes
+        )
 
     while not await asyncio.to_thread(is_lost):
         await asyncio.sleep(0.2)
-    confirmed = protocol.FenceConfirmed(serial=2, user="", request=f"{victim.name}-{victim.boot}", target=victim.name, forced=True)
+    confirmed = protocol.FenceConfirmed(
+        serial=2, user="", request=f"{victim.name}-{victim.boot}", target=victim.name, forced=True
+    )
     await asyncio.to_thread(other.ask, confirmed)
     while not await is_open(other):
         await asyncio.sleep(0.2)
@@ -284,7 +299,9 @@ def examine(pair: list[StoreNode], rounds: int, seed: int, least: int = 0) -> in
         assert {"granted", "released", "held"} <= {call.outcome for call in calls}, "the history shows nothing"
         impossible = first_impossible(calls)
         assert impossible is None, impossible
-        wrong = [msgspec.structs.replace(call, told=call.told - 1) if call.outcome == "held" else call for call in calls]
+        wrong = [
+            msgspec.structs.replace(call, told=call.told - 1) if call.outcome == "held" else call for call in calls
+        ]
         assert first_impossible(wrong) is not None, "the checker is blind"
     return count
 
@@ -297,7 +314,9 @@ def test_the_history_of_eight_clients_is_that_of_one_store(pair: list[StoreNode]
 @pytest.mark.parametrize("seed", range(2, 6))
 def test_long_histories_are_those_of_one_store(pair: list[StoreNode], seed: int) -> None:
     count = examine(pair, rounds=5, seed=seed, least=600)
-    print(f"seed {seed}: {count} calls are linearizable; the clocks of new boots were {'' if may_step() else 'not '}stepped")
+    print(
+        f"seed {seed}: {count} calls are linearizable; the clocks of new boots were {'' if may_step() else 'not '}stepped"
+    )
 
 
 async def claimed(node: StoreNode, names: list[str]) -> dict[str, str]:

@@ -46,9 +46,19 @@ class SystemdRig:
 
     def begin(self, operation: str, name: str = "web", timeout_ms: int = 60_000) -> None:
         self.runner.perform(
-            fx.RunAgent(key=f"{name}-{operation}", resource=name, agent_class="systemd", provider=None, agent=name,
-                        operation=operation, interval_ms=0, timeout_ms=timeout_ms, parameters={}, meta={})
-        )  # fmt: skip
+            fx.RunAgent(
+                key=f"{name}-{operation}",
+                resource=name,
+                agent_class="systemd",
+                provider=None,
+                agent=name,
+                operation=operation,
+                interval_ms=0,
+                timeout_ms=timeout_ms,
+                parameters={},
+                meta={},
+            )
+        )
 
     async def told(self) -> Any:
         return await self._answers.get()

@@ -85,7 +85,9 @@ def test_last_man_standing_lifts_the_veto_of_half(make: Make, last_man_standing:
     driver.kill(4)
     assert driver.wait(says(driver, range(1, 4), range(1, 4), False), 20 * TOKEN), told(driver)
     if last_man_standing:  # its window is over when votequorum expects the lost node's vote no more
-        assert driver.wait(lambda: all(driver.node(node).quorum_says("Expected", "votes:", "3") for node in range(1, 4)), 30)
+        assert driver.wait(
+            lambda: all(driver.node(node).quorum_says("Expected", "votes:", "3") for node in range(1, 4)), 30
+        )
     driver.kill(3)
     assert driver.wait(says(driver, range(1, 3), range(1, 3), not last_man_standing), 20 * TOKEN), told(driver)
 
@@ -105,7 +107,9 @@ def test_an_arbiter_that_is_added_lifts_the_veto_of_half(make: Make, has_arbiter
     driver = make(2, "")
     present = Settings.parse(driver.node(1).config.read_text(), "quorate.toml")
     alone = msgspec.structs.replace(present, quorum=Quorum())
-    helped = msgspec.structs.replace(alone, arbiters=(Arbiter(name="disk", kind="disk", options={"device": "/dev/sdx"}),))
+    helped = msgspec.structs.replace(
+        alone, arbiters=(Arbiter(name="disk", kind="disk", options={"device": "/dev/sdx"}),)
+    )
     for following in (alone, helped) if has_arbiter else (alone,):
         for node in (driver.node(1), driver.node(2)):
             node.conf.write_text(plan(node.conf.read_text(), present, following).final)

@@ -172,8 +172,15 @@ def test_a_guardian_that_is_killed_takes_its_node_along(nodes: list[WholeNode]) 
     children = node.children()
     assert "quorate-answers" in children and node.process is not None
     if os.geteuid() == 0:  # whoever takes it over has no rights
-        facts = dict(line.split(":\t", 1) for line in Path(f"/proc/{children['quorate-answers']}/status").read_text().splitlines())
-        assert "0" not in facts["Uid"].split() + facts["Gid"].split() and not facts["Groups"].split() and not int(facts["CapPrm"], 16)
+        facts = dict(
+            line.split(":\t", 1)
+            for line in Path(f"/proc/{children['quorate-answers']}/status").read_text().splitlines()
+        )
+        assert (
+            "0" not in facts["Uid"].split() + facts["Gid"].split()
+            and not facts["Groups"].split()
+            and not int(facts["CapPrm"], 16)
+        )
     node.process.kill()
     node.process.wait()
     until(lambda: not any(Path(f"/proc/{process}/exe").exists() for process in children.values()), nodes[:1])

@@ -74,9 +74,7 @@ class Service:
         self.file.chmod(0o600)
 
     def start(self) -> None:
-        environment = dict(
-            os.environ, QUORATE_FENCE_PATH=str(self.directory), RUNTIME_DIRECTORY=str(self.directory)
-        )
+        environment = dict(os.environ, QUORATE_FENCE_PATH=str(self.directory), RUNTIME_DIRECTORY=str(self.directory))
         argv = [sys.executable, "-m", "quorate.third_party.witness.command", "run", "--config", str(self.file)]
         with open(self.directory / "log", "ab") as log:
             self.process = subprocess.Popen(argv, stderr=log, env=environment)
@@ -124,12 +122,16 @@ class Service:
             **more,
         }
         one = Arbiter(name="third", kind="witness", timeout_ms=2_000, lease_ms=self.lease_ms, options=options)
-        return Driver(one, msgspec.structs.replace(surroundings(self.directory / "no-manager"), node=node, boot_id=f"boot-{node}"))
+        return Driver(
+            one, msgspec.structs.replace(surroundings(self.directory / "no-manager"), node=node, boot_id=f"boot-{node}")
+        )
 
     def fence(self, by: str, action: str, target: str = "", **more: str) -> subprocess.CompletedProcess[str]:
         lines = f"url={self.url}\ninsecure=true\ncluster=pair\ntoken_file={self.tokens[by]}\naction={action}\nport={target}\n"
         lines += "".join(f"{name}={value}\n" for name, value in more.items())
-        return subprocess.run([str(AGENT)], input=lines, capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False)
+        return subprocess.run(
+            [str(AGENT)], input=lines, capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False
+        )
 
 
 @pytest.fixture
@@ -141,12 +143,26 @@ def service(tmp_path: Path) -> Iterator[Service]:
 
 
 def question(
-    holder: str, operation: Operation, *members: str, token: int = 0, epoch: int = 1, lineage: int = 1, lease_ms: int = LEASE_MS
+    holder: str,
+    operation: Operation,
+    *members: str,
+    token: int = 0,
+    epoch: int = 1,
+    lineage: int = 1,
+    lease_ms: int = LEASE_MS,
 ) -> Question:
     return Question(
-        arbiter="third", key=1, operation=operation, cluster="pair", holder=holder, epoch=epoch, lineage=lineage,
-        lease_ms=lease_ms, token=token, members=members or (holder,),
-    )  # fmt: skip
+        arbiter="third",
+        key=1,
+        operation=operation,
+        cluster="pair",
+        holder=holder,
+        epoch=epoch,
+        lineage=lineage,
+        lease_ms=lease_ms,
+        token=token,
+        members=members or (holder,),
+    )
 
 
 async def contest(one: Driver, two: Driver) -> tuple[ArbiterAnswer, ArbiterAnswer]:
@@ -175,8 +191,11 @@ def test_exactly_one_side_goes_on_and_the_losers_power_is_cut(service: Service) 
     asyncio.run(scenario())
     told = subprocess.run(
         [sys.executable, "-m", "quorate.third_party.witness.command", "show", "--config", str(service.file)],
-        capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=True,
-    ).stdout  # fmt: skip
+        capture_output=True,
+        text=True,
+        timeout=PATIENCE_SECONDS,
+        check=True,
+    ).stdout
     assert "pair granted side=n2 holder=n2" in told and "cutting node=n1" in told and "refused node=n2 by=n1" in told
 
 
@@ -207,8 +226,12 @@ def test_after_a_restart_only_the_former_winner_goes_on(tmp_path: Path) -> None:
 
         async def after() -> None:
             async with service.drivers() as (one, two):
-                assert (await two.ask(question("n2", Operation.ACQUIRE, epoch=2, lease_ms=LONG_MS))).verdict is Verdict.HELD
-                assert (await one.ask(question("n1", Operation.RENEW, token=token, lease_ms=LONG_MS))).verdict is Verdict.GRANTED
+                assert (
+                    await two.ask(question("n2", Operation.ACQUIRE, epoch=2, lease_ms=LONG_MS))
+                ).verdict is Verdict.HELD
+                assert (
+                    await one.ask(question("n1", Operation.RENEW, token=token, lease_ms=LONG_MS))
+                ).verdict is Verdict.GRANTED
                 assert service.fence("n2", "off", "n1").returncode == 1
 
         asyncio.run(asyncio.wait_for(after(), PATIENCE_SECONDS))

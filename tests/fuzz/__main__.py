@@ -73,9 +73,12 @@ def run_round(target: Target, seed: str, tally: Tally) -> None:
 
     @hypothesis.seed(zlib.crc32(f"{seed}/{target.name}".encode()))
     @hypothesis.settings(
-        max_examples=target.examples, deadline=None, database=None, phases=[hypothesis.Phase.generate],
+        max_examples=target.examples,
+        deadline=None,
+        database=None,
+        phases=[hypothesis.Phase.generate],
         suppress_health_check=list(hypothesis.HealthCheck),
-    )  # fmt: skip
+    )
     @hypothesis.given(target.cases)
     def collect(case: Any) -> None:
         drawn.append(case)
@@ -139,7 +142,9 @@ def main() -> int:
 
 def report(tallies: list[Tally], seed: str) -> int:
     """Print the counts and return the exit code. A target that has accepted nothing fails the run, as a finding does."""
-    cases, accepted, failed = (sum((getattr(each, name) for each in tallies), Counter()) for name in ("cases", "accepted", "failed"))
+    cases, accepted, failed = (
+        sum((getattr(each, name) for each in tallies), Counter()) for name in ("cases", "accepted", "failed")
+    )
     findings = {path: title for tally in tallies for path, title in tally.findings.items()}
     print(f"{'cases':>8} {'accepted':>8} {'failed':>6}  target")
     for name, count in cases.items():
@@ -148,7 +153,9 @@ def report(tallies: list[Tally], seed: str) -> int:
         print(f"{title}: make fuzz REPLAY={path}")
     unreached = [name for name in cases if not accepted[name]]
     for name in unreached:
-        print(f"{name} accepted no case. Give it valid input in SAMPLES (decoder_table.py) or MAKERS (makers.py) of tests/fuzz.")
+        print(
+            f"{name} accepted no case. Give it valid input in SAMPLES (decoder_table.py) or MAKERS (makers.py) of tests/fuzz."
+        )
     print(f"Seed {seed}: {cases.total()} cases for {len(cases)} targets, {len(findings)} distinct findings")
     return 1 if findings or unreached else 0
 

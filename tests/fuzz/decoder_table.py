@@ -28,10 +28,25 @@ HEADER = Header(disk=b"d" * 16, key=KEY, block_bytes=512, cluster="c", created=1
 CONTEXT = Context(find=lambda id: None, agent=lambda spec: ("ocf", "heartbeat", spec))
 # Parameters beside the input, by name.
 ARGUMENTS: dict[str, Any] = {
-    "source": "fuzz", "agent": "fence_x", "node": "n1", "now": 1_700_000_000, "wall": 1_700_000_000, "cluster": "c", "keys": (KEY,),
-    "key": "k", "place": "n1", "generation": 1, "version": 4, "hop_limit": 255, "address": "127.0.0.1", "size": 1 << 20,
-    "position": Position(1, 1), "known": HEADER, "header": HEADER, "slot": 0,
-}  # fmt: skip
+    "source": "fuzz",
+    "agent": "fence_x",
+    "node": "n1",
+    "now": 1_700_000_000,
+    "wall": 1_700_000_000,
+    "cluster": "c",
+    "keys": (KEY,),
+    "key": "k",
+    "place": "n1",
+    "generation": 1,
+    "version": 4,
+    "hop_limit": 255,
+    "address": "127.0.0.1",
+    "size": 1 << 20,
+    "position": Position(1, 1),
+    "known": HEADER,
+    "header": HEADER,
+    "slot": 0,
+}
 
 
 def _words(case: Any) -> list[str]:
@@ -46,14 +61,18 @@ def _mount_table(case: Any) -> bytes:
 
 def _signed(module: Any, case: Any) -> object:
     body = base64.urlsafe_b64encode(as_bytes(case)).decode().rstrip("=")
-    return module.read(as_text(case), dict, "k", "fuzz") or module.read(f"{body}.{module.signature(body, 'k', 'fuzz')}", dict, "k", "fuzz")
+    return module.read(as_text(case), dict, "k", "fuzz") or module.read(
+        f"{body}.{module.signature(body, 'k', 'fuzz')}", dict, "k", "fuzz"
+    )
 
 
 def _options(module: Any, case: Any) -> list[object]:
     values = []
     for kind in module.ValueKind:
         try:
-            values.append(module.Option(name="a", kind=kind, default=None, short="", values=("b",)).parse(as_text(case)))
+            values.append(
+                module.Option(name="a", kind=kind, default=None, short="", values=("b",)).parse(as_text(case))
+            )
         except module.OptionError:
             continue
     return values
@@ -66,7 +85,11 @@ def _slot(module: Any, case: Any) -> object:
 
 def is_refusal(result: object) -> bool:
     """Return whether a result is one by which a decoder refuses its input."""
-    return result is None or isinstance(result, Fault) or (isinstance(result, files.JournalContents) and not result.valid_bytes)
+    return (
+        result is None
+        or isinstance(result, Fault)
+        or (isinstance(result, files.JournalContents) and not result.valid_bytes)
+    )
 
 
 # Decoders that take more than bytes or a text, and parsers with other names. Each call gets the module and the case.
@@ -74,10 +97,16 @@ CALLS: dict[str, Callable[[Any, Any], object]] = {
     "checks.sandbox_init:parse_mounts": lambda module, case: module.parse_mounts(_mount_table(case)),
     "core.arbitration.disk_format:read_record": _slot,
     "frames:FrameReader.feed": lambda module, case: module.FrameReader(4096).feed(as_bytes(case)),
-    "host.engine.adapters.serial:CobsDecoder.feed": lambda module, case: module.CobsDecoder(4096).feed(as_bytes(case) + b"\0"),
+    "host.engine.adapters.serial:CobsDecoder.feed": lambda module, case: module.CobsDecoder(4096).feed(
+        as_bytes(case) + b"\0"
+    ),
     "model.untrusted:decode_attribute": lambda module, case: module.decode_attribute(as_text(case), dict),
-    "model.untrusted:decode_bounded": lambda module, case: module.decode_bounded(msgspec.msgpack.Decoder(), as_bytes(case)),
-    "kernel:decode_names": lambda module, case: msgspec.msgpack.encode(module.decode_names(os.fsdecode(as_bytes(case)))),
+    "model.untrusted:decode_bounded": lambda module, case: module.decode_bounded(
+        msgspec.msgpack.Decoder(), as_bytes(case)
+    ),
+    "kernel:decode_names": lambda module, case: msgspec.msgpack.encode(
+        module.decode_names(os.fsdecode(as_bytes(case)))
+    ),
     "model.mounts:on_disks": lambda module, case: module.on_disks(as_text(case)),
     "model.options.option:Option.parse": _options,
     "model.posix.syntax:Parser": lambda module, case: module.Parser(as_text(case)).tree(),
@@ -142,8 +171,12 @@ EXEMPT: dict[str, str] = {
 }
 
 OF_ATTRIBUTES = (
-    "model.update:read_word", "model.state.usage:read", "model.state.link_faults:decode", "model.store.won:read", "core.manager.signs:read",
-)  # fmt: skip
+    "model.update:read_word",
+    "model.state.usage:read",
+    "model.state.link_faults:decode",
+    "model.store.won:read",
+    "core.manager.signs:read",
+)
 
 SETTINGS = """cluster = "c"
 node = "n1"
@@ -189,7 +222,9 @@ SAMPLES: dict[str, tuple[str | bytes, ...]] = {
     "model.untrusted:decode_attribute": ('{"a":["b",1]}',),
     "model.fencing.devices:parse_agent": (_METADATA,),
     "model.files.authkey:parse": (authkey.render(_KEYS),),
-    "model.files.keepalived:parse": ("vrrp_instance a {\n virtual_router_id 1\n virtual_ipaddress {\n 10.0.0.1/24\n }\n}\n",),
+    "model.files.keepalived:parse": (
+        "vrrp_instance a {\n virtual_router_id 1\n virtual_ipaddress {\n 10.0.0.1/24\n }\n}\n",
+    ),
     "model.files.remote_key:parse": (remote_key.render(remote_key.RemoteKey(node="edge", keys=_KEYS)),),
     "model.mounts:on_disks": ("36 35 8:1 / /mnt\\040a rw,noatime master:1 - ext4 /dev/sda1 rw,errors=remount-ro\n",),
     "model.network:parse_arp": (network.arp_request(b"\x02abcde", "127.0.0.1", "127.0.0.2"),),
@@ -200,7 +235,9 @@ SAMPLES: dict[str, tuple[str | bytes, ...]] = {
     "model.settings.corosync:parse": ("totem {\n version: 2\n}\nnodelist {\n node {\n nodeid: 1\n }\n}\n",),
     "model.settings:Settings.parse": (SETTINGS,),
     "model.settings:Settings.parse_bytes": (SETTINGS,),
-    "model.state.files:parse_journal": (files.journal_header(1, Position(1, 1)) + files.framed(1, Position(1, 2), b"a"),),
+    "model.state.files:parse_journal": (
+        files.journal_header(1, Position(1, 1)) + files.framed(1, Position(1, 2), b"a"),
+    ),
     "model.state.usage:read": ("4096/512/2 web=10/20/3 db=100/200/30",),
     "model.store.backup:decode": (backup.encode({b"/a": b"b", b"/c": b"\xff"}, node="n1", taken="now", revision=1),),
     "model.store.won:read": ("10,2,,a",),
@@ -213,7 +250,9 @@ SAMPLES: dict[str, tuple[str | bytes, ...]] = {
     "model.update:read_word": ('{"boot_id":"b","key":"u/1","outcome":"done","survey":{"manager":"apt","count":1}}',),
     "model.values:parse_integer": ("-10",),
     "model.values:parse_score": ("-10", "+INFINITY"),
-    "store.etcd.messages:parse": ('{"key":"L2E=","compare":[{"key":"L2E=","target":"MOD","mod_revision":"1"}],"success":[]}',),
+    "store.etcd.messages:parse": (
+        '{"key":"L2E=","compare":[{"key":"L2E=","target":"MOD","mod_revision":"1"}],"success":[]}',
+    ),
     "tools.apply.document:read": (SETTINGS.replace('node = "n1"\n', ""),),
     "tools.confinement.problems:parse_denials": _DENIALS,
     "tools.server:parse_call": ("2\0crm\0status\x001\0A=b\0/\x0000 22",),

@@ -43,7 +43,10 @@ def _is_decoder(function: ast.FunctionDef) -> bool:
     first = next((each for each in function.args.args if each.arg not in ("self", "cls")), None)
     if first is None or first.annotation is None or first.arg in _PATHS:
         return False
-    return bool(re.match(r"(bytes|str)\b", ast.unparse(first.annotation)) and re.match(r"_?(read|feed|unpack)(_|$)", function.name))
+    return bool(
+        re.match(r"(bytes|str)\b", ast.unparse(first.annotation))
+        and re.match(r"_?(read|feed|unpack)(_|$)", function.name)
+    )
 
 
 @functools.cache
@@ -57,7 +60,11 @@ def in_source() -> tuple[str, ...]:
             continue
         for node in ast.parse(text).body:
             prefix, members = (f"{node.name}.", node.body) if isinstance(node, ast.ClassDef) else ("", [node])
-            found += [f"{module}:{prefix}{each.name}" for each in members if isinstance(each, ast.FunctionDef) and _is_decoder(each)]
+            found += [
+                f"{module}:{prefix}{each.name}"
+                for each in members
+                if isinstance(each, ast.FunctionDef) and _is_decoder(each)
+            ]
     return tuple(found)
 
 
@@ -95,7 +102,9 @@ def _call_of(function: Any) -> Callable[[Any], object]:
     if len(unknown) != 1 or not re.match(r"(bytes|str)\b", str(unknown[0].annotation)):
         raise LookupError(f"it takes {', '.join(each.name for each in required)}")
     convert = as_bytes if str(unknown[0].annotation).startswith("bytes") else as_text
-    return lambda case: function(*(ARGUMENTS[each.name] if each.name in ARGUMENTS else convert(case) for each in required))
+    return lambda case: function(
+        *(ARGUMENTS[each.name] if each.name in ARGUMENTS else convert(case) for each in required)
+    )
 
 
 def _kinds_of(module: Any, function: Any) -> Iterator[Any]:
@@ -104,7 +113,11 @@ def _kinds_of(module: Any, function: Any) -> Iterator[Any]:
         kinds += [typing.get_type_hints(function)["return"]] * max(1, len(kinds))
     except (NameError, KeyError):  # its annotations name what is imported only for the type checker
         pass
-    kinds += [each for each in vars(module).values() if isinstance(each, type(msgspec.Struct)) and each.__module__ == module.__name__][:2]
+    kinds += [
+        each
+        for each in vars(module).values()
+        if isinstance(each, type(msgspec.Struct)) and each.__module__ == module.__name__
+    ][:2]
     for kind in kinds:
         try:
             type_info(kind)
@@ -115,7 +128,9 @@ def _kinds_of(module: Any, function: Any) -> Iterator[Any]:
 
 @functools.cache
 def _words_of(module: Any) -> tuple[str, ...]:
-    constants = (node.value for node in ast.walk(ast.parse(inspect.getsource(module))) if isinstance(node, ast.Constant))
+    constants = (
+        node.value for node in ast.walk(ast.parse(inspect.getsource(module))) if isinstance(node, ast.Constant)
+    )
     texts = (as_text(each) for each in constants if isinstance(each, str | bytes) and len(each) < 30)
     return ("1", "0", "n1", "10", "a", *sorted(set(texts)))
 
@@ -153,7 +168,11 @@ def _mutated(source: Source, sample: str | bytes) -> Joined:
 def draw_input(source: Source, decoder: Decoder) -> Any:
     """Draw an input for a decoder."""
     samples = SAMPLES.get(decoder.name, ())
-    ways = ("made",) * 14 * (decoder.name in MAKERS) + ("sample",) * 6 * bool(samples) + ("typed",) * 4 * bool(decoder.kinds)
+    ways = (
+        ("made",) * 14 * (decoder.name in MAKERS)
+        + ("sample",) * 6 * bool(samples)
+        + ("typed",) * 4 * bool(decoder.kinds)
+    )
     match source.pick((*ways, "words", "hostile", "bytes")):
         case "made":
             return MAKERS[decoder.name](source)
@@ -162,8 +181,15 @@ def draw_input(source: Source, decoder: Decoder) -> Any:
         case "typed":
             return source.pick((Packed, Json))(source.message(source.pick(decoder.kinds)))
         case "words":
-            words = [source.hostile_text() if source.one_in(5) else source.pick(decoder.words) for _ in range(source.pick(range(1, 9)))]
-            return Joined(tuple(part for word in words for part in (word, source.pick(("", "", " ", " ", "\n", "=", ":", ",", "-")))))
+            words = [
+                source.hostile_text() if source.one_in(5) else source.pick(decoder.words)
+                for _ in range(source.pick(range(1, 9)))
+            ]
+            return Joined(
+                tuple(
+                    part for word in words for part in (word, source.pick(("", "", " ", " ", "\n", "=", ":", ",", "-")))
+                )
+            )
         case "hostile":
             return source.hostile_text()
     return source.draw(_BYTES)
@@ -175,7 +201,9 @@ def _target(name: str) -> Target:
         decoder = load_decoder(name)
     except LookupError:
         return Target(name, st.none(), lambda case: load_decoder(name).run(case), examples=1)
-    return Target(name, cases(functools.partial(draw_input, decoder=decoder), {"": decoder.words}), decoder.run, examples=60)
+    return Target(
+        name, cases(functools.partial(draw_input, decoder=decoder), {"": decoder.words}), decoder.run, examples=60
+    )
 
 
 def targets() -> list[Target]:

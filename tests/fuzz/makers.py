@@ -58,7 +58,18 @@ from .values import (
 Maker = Callable[[Source], Any]
 _CHANGES = (0, 1, 1, 1, 2, 3)
 _MAC_AT, _MAC_BYTES, _BLOCK_BYTES = 492, 16, 512  # the layout in the docstring of `disk_format`
-_ADDRESSES = ("0.0.0.0", "::", "::1", "fe80::1%a", "::ffff:127.0.0.1", "127.0.0.1/33", "127.0.0.0/8", "[::1]", "http://[", "a:99999")
+_ADDRESSES = (
+    "0.0.0.0",
+    "::",
+    "::1",
+    "fe80::1%a",
+    "::ffff:127.0.0.1",
+    "127.0.0.1/33",
+    "127.0.0.0/8",
+    "[::1]",
+    "http://[",
+    "a:99999",
+)
 
 
 def _places(tree: Any) -> Iterator[tuple[Any, Any]]:
@@ -82,7 +93,9 @@ def _hostile_like(source: Source, value: Any) -> Any:
         case bytes():
             return Binary(source.hostile_text())
         case list() if value:
-            return source.pick(([], value[:1], [*value, value[0]], Many(value[0], max(2, min(300, 50_000 // len(packed(value[0])))))))
+            return source.pick(
+                ([], value[:1], [*value, value[0]], Many(value[0], max(2, min(300, 50_000 // len(packed(value[0]))))))
+            )
         case dict() if value:
             return source.pick(({}, {**value, as_text(source.text()): next(iter(value.values()))}))
     return source.pick(_ADDRESSES) if source.one_in(6) else source.hostile_text() if source.one_in(2) else source.word()
@@ -114,10 +127,11 @@ def _changed_bytes(source: Source, data: bytes, span: int = 0) -> bytes:
 
 def _message(source: Source, valid: msgspec.Struct) -> Any:
     """Draw the tree of a valid message with a few changes, or of any message of its type."""
-    return source.message(type(valid)) if source.one_in(4) else _changed_tree(source, msgspec.json.decode(msgspec.json.encode(valid)))
-
-
-# ---- signed ----------------------------------------------------------------------------------------------------------
+    return (
+        source.message(type(valid))
+        if source.one_in(4)
+        else _changed_tree(source, msgspec.json.decode(msgspec.json.encode(valid)))
+    )
 
 
 def _base64(data: bytes) -> str:
@@ -125,12 +139,16 @@ def _base64(data: bytes) -> str:
 
 
 def _answer_token(source: Source) -> str:
-    payload = packed(_message(source, answers.SignedAnswer(ARGUMENTS["cluster"], "n1", "boot", "now", "a", ARGUMENTS["wall"] + 1)))
+    payload = packed(
+        _message(source, answers.SignedAnswer(ARGUMENTS["cluster"], "n1", "boot", "now", "a", ARGUMENTS["wall"] + 1))
+    )
     return f"{_base64(payload)}.{_base64(hmac.digest(KEY, payload, 'sha256')[:_MAC_BYTES])}"
 
 
 def _session_cookie(source: Source) -> str:
-    session = sessions.Session(id="a", user="root", scope=source.value(type_info(Scope), 1), began_at=1, ends_at=2, closed_at=0)
+    session = sessions.Session(
+        id="a", user="root", scope=source.value(type_info(Scope), 1), began_at=1, ends_at=2, closed_at=0
+    )
     body = _base64(as_bytes(Json(_message(source, session))))
     return f"{body}.{signed.signature(body, ARGUMENTS['key'], 'session ' + ARGUMENTS['place'])}"
 
@@ -157,9 +175,6 @@ def _disk_letter(source: Source) -> bytes:
     return _disk_block(source, disk_format.encode_letter(letter, 0, HEADER))
 
 
-# ---- checksummed -----------------------------------------------------------------------------------------------------
-
-
 def _digits(source: Source) -> str:
     return source.pick((*map(str, NUMBERS), "007", "9" * 400, "9" * 5_000)) if source.one_in(4) else "1"
 
@@ -175,7 +190,9 @@ def _generation(source: Source) -> bytes:
     xml = as_bytes(source.hostile_text() if source.one_in(2) else CIB) + b"\n"
     fields = " ".join(f"{name}={_digits(source)}" for name in ("generation", "promised", "lineage", "index"))
     fields += f" bytes={_digits(source) if source.one_in(4) else len(xml)}"
-    return xml + f"<!-- quorate-state {fields} sha256={hashlib.sha256(xml + fields.encode()).hexdigest()} -->\n".encode()
+    return (
+        xml + f"<!-- quorate-state {fields} sha256={hashlib.sha256(xml + fields.encode()).hexdigest()} -->\n".encode()
+    )
 
 
 def _journal(source: Source) -> bytes:
@@ -183,13 +200,18 @@ def _journal(source: Source) -> bytes:
         return Position(*(source.pick((*SMALL_NUMBERS, *NUMBERS)) % 2**64 for _ in range(2)))
 
     header = files.journal_header(ARGUMENTS["generation"], position())
-    records = [files.framed(ARGUMENTS["generation"], position(), as_bytes(source.text())) for _ in range(source.pick((1, 2, 3)))]
+    records = [
+        files.framed(ARGUMENTS["generation"], position(), as_bytes(source.text()))
+        for _ in range(source.pick((1, 2, 3)))
+    ]
     return header + _changed_bytes(source, b"".join(records))
 
 
 def _stream(encode: Callable[[bytes], bytes]) -> Maker:
     """Return the maker of a stream with a few frames, some of them damaged."""
-    return lambda source: _changed_bytes(source, b"".join(encode(as_bytes(source.text())) for _ in range(source.pick((1, 2, 3)))))
+    return lambda source: _changed_bytes(
+        source, b"".join(encode(as_bytes(source.text())) for _ in range(source.pick((1, 2, 3))))
+    )
 
 
 def _echo_reply(source: Source) -> bytes:
@@ -198,12 +220,11 @@ def _echo_reply(source: Source) -> bytes:
     return head + network.checksum(head + b"\0\0" + rest).to_bytes(2) + rest
 
 
-# ---- of a fixed layout -----------------------------------------------------------------------------------------------
-
-
 def _advertisement(source: Source) -> bytes:
     nonce, target_link = b"\x0e\x01nonce!", b"\x02\x01\x02abcde"  # options of RFC 3971 and RFC 4861
-    return _changed_bytes(source, b"\x88" + bytes(7) + ip_address("2001:db8::1").packed + nonce * source.pick((0, 1, 20)) + target_link)
+    return _changed_bytes(
+        source, b"\x88" + bytes(7) + ip_address("2001:db8::1").packed + nonce * source.pick((0, 1, 20)) + target_link
+    )
 
 
 def _route(source: Source) -> bytes:
@@ -211,20 +232,28 @@ def _route(source: Source) -> bytes:
     if source.one_in(5):
         return struct.pack("=IHHIII", 36, 2, 0, 1, 0, source.pick((-101, *NUMBERS)) % 2**32) + bytes(16)
     address = ip_address(source.pick(("127.0.0.1", "::1"))).packed
-    values = {4: struct.pack("=I", socket.if_nametoindex("lo")), 5: address, 7: address}  # RTA_OIF, RTA_GATEWAY, RTA_PREFSRC
+    values = {
+        4: struct.pack("=I", socket.if_nametoindex("lo")),
+        5: address,
+        7: address,
+    }  # RTA_OIF, RTA_GATEWAY, RTA_PREFSRC
     body = bytes(12) + b"".join(struct.pack("=HH", 4 + len(value), name) + value for name, value in values.items())
     return _changed_bytes(source, struct.pack("=IHHII", 16 + len(body), 24, 0, 1, 0) + body)
 
 
 def _packet_header(source: Source) -> bytes:
-    return _changed_bytes(source, wire.Header(cluster=1, source=1, link=0, key_epoch=1, incarnation=1, sequence=1).pack())
+    return _changed_bytes(
+        source, wire.Header(cluster=1, source=1, link=0, key_epoch=1, incarnation=1, sequence=1).pack()
+    )
 
 
 def _enrolment_code(source: Source) -> str:
     letters = list(enrolment.new_code(source.pick))
     for _ in range(source.pick(_CHANGES)):
         place = source.pick(range(len(letters)))
-        letters[place] = source.pick((letters[place].upper(), f"{letters[place]}\u2028-", "\u212a", as_text(source.hostile_text())))
+        letters[place] = source.pick(
+            (letters[place].upper(), f"{letters[place]}\u2028-", "\u212a", as_text(source.hostile_text()))
+        )
     return "".join(letters)
 
 
@@ -243,9 +272,6 @@ def _recorded_events(source: Source) -> Packed:
     return Packed([source.value(type_info(moments.RecordedEvent), 20) for _ in range(source.pick((0, 1, 1, 2)))])
 
 
-# ---- TOML ------------------------------------------------------------------------------------------------------------
-
-
 def _document(text: str, kind: Any) -> Maker:
     """Return the maker of a TOML file with the shape `kind`: the valid `text` with a few changes, or any values for the real keys."""
     return lambda source: Toml(source.message(kind) if source.one_in(5) else _changed_tree(source, tomllib.loads(text)))
@@ -259,7 +285,9 @@ def _settings_tree(source: Source) -> dict[str, Any]:
         table = tree.setdefault(option.table, {}) if option.table else tree
         row = table[0] if isinstance(table, list) else table
         if isinstance(row, dict):
-            row[option.name] = _hostile_like(source, source.pick((option.default, option.default, 1, "a", ["a"], {"n1": "a"})))
+            row[option.name] = _hostile_like(
+                source, source.pick((option.default, option.default, 1, "a", ["a"], {"n1": "a"}))
+            )
     return tree
 
 

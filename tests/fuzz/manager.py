@@ -62,18 +62,28 @@ RULE = """<rsc_location id="site-ping" rsc="site"><rule id="site-ping-rule" scor
 <expression id="site-ping-is" attribute="pingd" operation="gt" type="number" value="0"/></rule></rsc_location>"""
 
 
-# ---- the cases --------------------------------------------------------------------------------------------------------
-
-
 @functools.cache
 def own_attributes() -> tuple[str, ...]:
     """Return the names of attributes that quorate reads itself. Those with its own prefixes are found in the source."""
     files = (path for part in ("model", "core") for path in (Path(quorate.__file__).parent / part).rglob("*.py"))
     found = {name for path in files for name in re.findall(r'"((?:#|quorate-)[a-z][a-z_-]+)"', path.read_text())}
     return (
-        *sorted(found), "standby", "maintenance", "terminate", "shutdown", "pingd", "site-state", "master-site", "master-db", "cpu",
-        "fail-count-site#monitor_10000", "last-failure-site#monitor_10000", "fail-count-site", "fail-count-", "probe_complete",
-    )  # fmt: skip
+        *sorted(found),
+        "standby",
+        "maintenance",
+        "terminate",
+        "shutdown",
+        "pingd",
+        "site-state",
+        "master-site",
+        "master-db",
+        "cpu",
+        "fail-count-site#monitor_10000",
+        "last-failure-site#monitor_10000",
+        "fail-count-site",
+        "fail-count-",
+        "probe_complete",
+    )
 
 
 def _attribute_name(source: Source) -> Any:
@@ -93,7 +103,15 @@ def _attribute_value(source: Source) -> Any:
 
 def _pairs(source: Source, name: Callable[[Source], Any]) -> Joined:
     pair_id = source.hostile_text() if source.one_in(8) else "@new"
-    pair = ("<nvpair id=", Quoted(pair_id), " name=", Quoted(name(source)), " value=", Quoted(_attribute_value(source) or ""), "/>")
+    pair = (
+        "<nvpair id=",
+        Quoted(pair_id),
+        " name=",
+        Quoted(name(source)),
+        " value=",
+        Quoted(_attribute_value(source) or ""),
+        "/>",
+    )
     tag = source.pick(("instance_attributes", "instance_attributes", "utilization"))
     return Joined((f'<{tag} id="fuzz-{tag}">', *pair, f"</{tag}>"))
 
@@ -101,13 +119,28 @@ def _pairs(source: Source, name: Callable[[Source], Any]) -> Joined:
 def _change(source: Source) -> dict[str, Any]:
     """Draw a change of the CIB in a place where the remote node or the operator may write."""
     if source.one_in(3):
-        name = source.pick(("target-role", "priority", "resource-stickiness", "migration-threshold", "failure-timeout", "remote-node"))
-        inner = source.pick((
-            ('<meta_attributes id="m"><nvpair id="m-1" name=', Quoted(name), " value=", Quoted(source.text()), "/></meta_attributes>"),
-            ('<operations><op id="o" name="monitor" interval=', Quoted(source.text()), " timeout=", Quoted(source.text()),
-             "/></operations>"),
-            (_pairs(source, Source.text),),
-        ))  # fmt: skip
+        name = source.pick(
+            ("target-role", "priority", "resource-stickiness", "migration-threshold", "failure-timeout", "remote-node")
+        )
+        inner = source.pick(
+            (
+                (
+                    '<meta_attributes id="m"><nvpair id="m-1" name=',
+                    Quoted(name),
+                    " value=",
+                    Quoted(source.text()),
+                    "/></meta_attributes>",
+                ),
+                (
+                    '<operations><op id="o" name="monitor" interval=',
+                    Quoted(source.text()),
+                    " timeout=",
+                    Quoted(source.text()),
+                    "/></operations>",
+                ),
+                (_pairs(source, Source.text),),
+            )
+        )
         section, xml = "resources", Joined(('<primitive id="site">', *inner, "</primitive>"))
     else:
         opening = source.pick((f'<node id="{REMOTE}" uname="{REMOTE}" type="remote">', '<node id="1" uname="n1">'))
@@ -120,11 +153,19 @@ def _metadata(source: Source) -> Joined:
     def attributes(*names: str) -> Joined:
         return Joined(tuple(part for name in names for part in (f" {name}=", Quoted(source.text()))))
 
-    return Joined((
-        "<resource-agent", attributes("name"), "><version>1.1</version><parameters><parameter",
-        attributes("name", "unique", "reloadable", "private"), "><content", attributes("type", "default"),
-        "/></parameter></parameters><actions><action", attributes("name", "timeout", "interval"), "/></actions></resource-agent>",
-    ))  # fmt: skip
+    return Joined(
+        (
+            "<resource-agent",
+            attributes("name"),
+            "><version>1.1</version><parameters><parameter",
+            attributes("name", "unique", "reloadable", "private"),
+            "><content",
+            attributes("type", "default"),
+            "/></parameter></parameters><actions><action",
+            attributes("name", "timeout", "interval"),
+            "/></actions></resource-agent>",
+        )
+    )
 
 
 PLAUSIBLE: Plausible = {
@@ -180,14 +221,34 @@ def _request(source: Source, kinds: Any) -> Any:
 def _step(source: Source) -> tuple[Any, ...]:
     """Draw a step: the name of a method of `FuzzedCluster`, and its arguments."""
     member = source.pick(MEMBERS)
-    match source.pick(("question",) * 4 + ("user",) * 4 + ("word", "remote", "result", "agent", "agent", "attribute", "kernel", "wait")):
+    match source.pick(
+        ("question",) * 4
+        + ("user",) * 4
+        + ("word", "remote", "result", "agent", "agent", "attribute", "kernel", "wait")
+    ):
         case "question":
             request = _request(source, source.pick(rights.OPEN))
-            return "remote_says", {"type": "question", "client": 1, "uid": 0, "user": "root", "groups": [], "request": request}
+            return "remote_says", {
+                "type": "question",
+                "client": 1,
+                "uid": 0,
+                "user": "root",
+                "groups": [],
+                "request": request,
+            }
         case "word":
-            word = Json(source.message(update.OrderResult) | ({"later": source.pick(NESTED)} if source.one_in(4) else {}))
+            word = Json(
+                source.message(update.OrderResult) | ({"later": source.pick(NESTED)} if source.one_in(4) else {})
+            )
             request = {"type": "attribute-set", "serial": 1, "request": "@new", "name": update.WORD, "value": word}
-            return "remote_says", {"type": "question", "client": 1, "uid": 0, "user": "root", "groups": [], "request": request}
+            return "remote_says", {
+                "type": "question",
+                "client": 1,
+                "uid": 0,
+                "user": "root",
+                "groups": [],
+                "request": request,
+            }
         case "remote":
             return "remote_says", source.message(remote.FromRemote)
         case "result":
@@ -201,8 +262,16 @@ def _step(source: Source) -> tuple[Any, ...]:
         case "agent":
             kind = source.pick((ev.AgentExited, ev.AgentExited, ev.AlertExited, ev.MetadataLoaded, ev.AgentSlow))
             if kind is ev.MetadataLoaded:
-                return "agent_tells", kind.__name__, {"xml": Binary(source.hostile_text() if source.one_in(3) else _metadata(source))}
-            return "agent_tells", kind.__name__, _fields(source, kind, _OF_THE_DRIVER) | ({"rc": source.pick(PLAUSIBLE["rc"])})
+                return (
+                    "agent_tells",
+                    kind.__name__,
+                    {"xml": Binary(source.hostile_text() if source.one_in(3) else _metadata(source))},
+                )
+            return (
+                "agent_tells",
+                kind.__name__,
+                _fields(source, kind, _OF_THE_DRIVER) | ({"rc": source.pick(PLAUSIBLE["rc"])}),
+            )
         case "kernel":
             return "kernel_tells", member, source.message(ev.ServiceNews), source.text()
     return "wait", source.pick((1, 3, 11))
@@ -212,16 +281,17 @@ def _case(source: Source) -> tuple[str, list[tuple[Any, ...]]]:
     return source.pick(("none", "plan", "begin")), [_step(source) for _ in range(STEPS)]
 
 
-# ---- the cluster ------------------------------------------------------------------------------------------------------
-
-
 @functools.cache
 def _cib() -> bytes:
     luck = random.Random(1)
     pieces = [configuration.database(MEMBERS, luck), configuration.remote_site(luck)]
     options = {"enable-acl": "true", "node-health-strategy": "migrate-on-red", "placement-strategy": "balanced"}
     text = configuration.document(MEMBERS, pieces, options, 1, [REMOTE]).decode()
-    return text.replace("</constraints>", f"{RULE}</constraints>").replace("</configuration>", f"{ALERTS}{ACLS}</configuration>").encode()
+    return (
+        text.replace("</constraints>", f"{RULE}</constraints>")
+        .replace("</configuration>", f"{ALERTS}{ACLS}</configuration>")
+        .encode()
+    )
 
 
 def check_effects(now: int, event: ev.Outer, effects: list[fx.Effect]) -> None:
@@ -275,7 +345,10 @@ class FuzzedCluster:
     def __init__(self) -> None:
         self.world, self.accepted = World(1), 0
         nodes = tuple((name, number, 1) for number, name in enumerate(MEMBERS, 1))
-        settings = [ManagerConfiguration(cluster="daily", node=name, nodes=nodes, two_node=True, settings_digest="d") for name in MEMBERS]
+        settings = [
+            ManagerConfiguration(cluster="daily", node=name, nodes=nodes, two_node=True, settings_digest="d")
+            for name in MEMBERS
+        ]
         self.cluster = SimulatedCluster(self.world, settings, _cib())
         self.cluster.add_remote(REMOTE)
         self._spoiled: dict[str, dict[str, Any]] = {}
@@ -297,10 +370,10 @@ class FuzzedCluster:
         turns = tuple(update.Turn(node=name, has_work=name == REMOTE) for name in (REMOTE, *MEMBERS))
         self._ask(MEMBERS[0], protocol.UpdateChange, request="plan", verb="plan", run="u", turns=turns)
         if verb == "begin":
-            self._run_until(lambda: updates_of(self.cluster).run.step is update.UpdateStep.PLANNED, "the update is not planned")
+            self._run_until(
+                lambda: updates_of(self.cluster).run.step is update.UpdateStep.PLANNED, "the update is not planned"
+            )
             self._ask(MEMBERS[0], protocol.UpdateChange, request="begin", verb="begin", run="u", turns=turns)
-
-    # ---- steps ------------------------------------------------------------------------------------------------------
 
     def remote_says(self, tree: Any) -> None:
         host, call = self._session
@@ -308,7 +381,9 @@ class FuzzedCluster:
             case None | remote.Gone():
                 pass
             case remote.Question() as question:
-                Calls(_settings(), Path("/nonexistent"), self.cluster.nodes[host].learns)._asked(_Link(), REMOTE, question)
+                Calls(_settings(), Path("/nonexistent"), self.cluster.nodes[host].learns)._asked(
+                    _Link(), REMOTE, question
+                )
             case message:
                 self.cluster.nodes[host].learns(ev.RemoteHeard(node=REMOTE, call=call, message=message))
 
@@ -319,7 +394,9 @@ class FuzzedCluster:
     def user_asks(self, member: str, user: str, tree: Any) -> None:
         if (request := self._decoded(protocol.decode_request, tree)) is not None:
             uid = 0 if user == "root" else 1000
-            self.cluster.nodes[member].learns(ev.Asked(client=5, uid=uid, user=user, groups=("haclient",), request=request))
+            self.cluster.nodes[member].learns(
+                ev.Asked(client=5, uid=uid, user=user, groups=("haclient",), request=request)
+            )
 
     def agent_tells(self, kind: str, fields: dict[str, Any]) -> None:
         if kind != "MetadataLoaded":
@@ -349,13 +426,14 @@ class FuzzedCluster:
             if not isinstance(answer, protocol.StatusReply):
                 raise Finding("no status", repr(answer)[:300])
         self._run_until(
-            lambda: len({etree.tostring(node.manager.state.cib.configuration) for node in self._joined()}) <= 1, "the replicas differ"
+            lambda: len({etree.tostring(node.manager.state.cib.configuration) for node in self._joined()}) <= 1,
+            "the replicas differ",
         )
 
-    # ---- helpers ----------------------------------------------------------------------------------------------------
-
     def _joined(self) -> list[SimulatedNode]:
-        return [node for node in self.cluster.nodes.values() if node.manager is not None and node.manager.situation.synced]
+        return [
+            node for node in self.cluster.nodes.values() if node.manager is not None and node.manager.situation.synced
+        ]
 
     def _live(self) -> dict[str, str]:
         updates = updates_of(self.cluster)
@@ -379,14 +457,18 @@ class FuzzedCluster:
             case ev.RemoteHeard(message=remote.ActionOutcome(entry=result)):
                 self._key = result.key
                 if (fields := self._spoiled.pop("ActionOutcome", None)) is not None:
-                    message = self._decoded(remote.decode_from_remote, {"type": "outcome", "entry": _tree(result) | fields})
+                    message = self._decoded(
+                        remote.decode_from_remote, {"type": "outcome", "entry": _tree(result) | fields}
+                    )
                     return [msgspec.structs.replace(event, message=message), event] if message is not None else [event]
             case ev.RemoteHeard(message=remote.Ready()):
                 self._session = member, event.call
             case ev.AgentExited() if (fields := self._spoiled.pop("AgentSlow", None)) is not None:
                 slow = self._decoded(_event_decoder(ev.AgentSlow), {"key": event.key} | fields)
                 return [slow, event] if slow is not None else [event]
-            case ev.AgentExited() | ev.AlertExited() if (fields := self._spoiled.pop(type(event).__name__, None)) is not None:
+            case ev.AgentExited() | ev.AlertExited() if (
+                fields := self._spoiled.pop(type(event).__name__, None)
+            ) is not None:
                 return [self._decoded(_event_decoder(type(event)), _tree(event) | fields) or event]
         return [event]
 

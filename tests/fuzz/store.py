@@ -47,7 +47,22 @@ def _many(source: Source, item: Any, counts: tuple[int, ...]) -> Many:
 
 
 def _request(source: Source) -> Any:
-    match source.pick(("any", "any", "any", "transaction", "long", "deep", "watch", "watch", "wide watch", "unwatch", "write", "write")):
+    match source.pick(
+        (
+            "any",
+            "any",
+            "any",
+            "transaction",
+            "long",
+            "deep",
+            "watch",
+            "watch",
+            "wide watch",
+            "unwatch",
+            "write",
+            "write",
+        )
+    ):
         case "watch":
             return source.message(requests.Watch)
         case "wide watch":
@@ -55,15 +70,26 @@ def _request(source: Source) -> Any:
         case "unwatch":
             return source.message(requests.Unwatch)
         case "write":
-            return {"type": "do", "do": ["txn", [], [source.message(source.pick((entries.Put, entries.Delete))) for _ in range(2)], []]}
+            return {
+                "type": "do",
+                "do": ["txn", [], [source.message(source.pick((entries.Put, entries.Delete))) for _ in range(2)], []],
+            }
         case "transaction":
             return source.message(requests.Do)
         case "long":
             step = source.message(source.pick((entries.Put, entries.Delete, entries.Transaction)))
-            inner = ["txn", _many(source, source.message(entries.Compare), (0, 0, 60, 128)), _many(source, step, (9, 120, 128, 9_999)), []]
+            inner = [
+                "txn",
+                _many(source, source.message(entries.Compare), (0, 0, 60, 128)),
+                _many(source, step, (9, 120, 128, 9_999)),
+                [],
+            ]
             return {"type": "do", "do": ["txn", [], _many(source, inner, (1, 13)), []] if source.one_in(2) else inner}
         case "deep":
-            return {"type": "do", "do": Deep(source.pick((3, 7, 30, 150, 240, 330, 480, 900, 3_000)), ["txn", [], [HOLE], []])}
+            return {
+                "type": "do",
+                "do": Deep(source.pick((3, 7, 30, 150, 240, 330, 480, 900, 3_000)), ["txn", [], [HOLE], []]),
+            }
     return source.message(requests.Request)
 
 
@@ -130,7 +156,11 @@ class Watches:
             self.deliver(1)
         for reader in self._readers:
             key, end = reader.request.key, reader.request.end
-            owed = [event for event in self._events if event.revision >= reader.since and entries.is_within(event.key, key, end)]
+            owed = [
+                event
+                for event in self._events
+                if event.revision >= reader.since and entries.is_within(event.key, key, end)
+            ]
             if reader.events != (owed[: len(reader.events)] if reader.has_ended else owed):
                 raise Finding("a watch got other events than happened", repr(reader.request)[:200])
 
@@ -183,7 +213,9 @@ class Pair:
                 entries.decode_image(entries.encode(effect.image))
                 self._queue.append((node, ev.Saved(effect.number)))
             case fx.Answer():
-                self.answers[effect.number] = requests.decode_answer(requests.encode(requests.Answered(1, effect.answer))).answer
+                self.answers[effect.number] = requests.decode_answer(
+                    requests.encode(requests.Answered(1, effect.answer))
+                ).answer
                 self.lease = effect.answer.lease if isinstance(effect.answer, requests.Granted) else self.lease
             case fx.Changed():
                 requests.encode(requests.Answered(1, requests.Seen(effect.events)))

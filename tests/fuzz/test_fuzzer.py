@@ -36,7 +36,11 @@ def test_the_table_names_only_decoders_that_exist() -> None:
 def test_a_nested_recipe_is_the_same_tree_in_both_formats() -> None:
     tree = values.Deep(2, ["txn", [values.HOLE], 1])
     expected = ["txn", [["txn", [["txn", [], 1]], 1]], 1]
-    assert msgspec.msgpack.decode(values.packed(tree)) == msgspec.json.decode(values.as_bytes(values.Json(tree))) == expected
+    assert (
+        msgspec.msgpack.decode(values.packed(tree))
+        == msgspec.json.decode(values.as_bytes(values.Json(tree)))
+        == expected
+    )
 
 
 def test_a_value_of_the_remote_node_reaches_both_members() -> None:
@@ -44,7 +48,10 @@ def test_a_value_of_the_remote_node_reaches_both_members() -> None:
     request = {"type": "attribute-set", "serial": 1, "request": "@new", "name": update.WORD, "value": "told"}
     cluster.remote_says({"type": "question", "client": 1, "uid": 0, "user": "root", "groups": [], "request": request})
     cluster.wait(1)
-    told = [status.get_attribute(node.manager.state.cib, manager.REMOTE, update.WORD) for node in cluster.cluster.nodes.values()]
+    told = [
+        status.get_attribute(node.manager.state.cib, manager.REMOTE, update.WORD)
+        for node in cluster.cluster.nodes.values()
+    ]
     assert told == ["told", "told"]
 
 
@@ -82,7 +89,12 @@ def test_a_target_that_accepts_nothing_fails_the_run(capsys: pytest.CaptureFixtu
 
 @pytest.mark.parametrize(
     "name",
-    ["core.arbitration.disk_format:read_header", "model.state.files:parse_journal", "frames:FrameReader.feed", "model.store.won:read"],
+    [
+        "core.arbitration.disk_format:read_header",
+        "model.state.files:parse_journal",
+        "frames:FrameReader.feed",
+        "model.store.won:read",
+    ],
 )
 def test_a_refusal_by_return_value_is_not_counted_as_accepted(name: str) -> None:
     assert decoders.load_decoder(name).run(b"\0\0\x10\0" * 300) == 0

@@ -105,7 +105,24 @@ UNITS = (
     ("a {\n", "}\n"), ("*[", "]"),
 )  # fmt: skip
 SIZES = (70, 300, 1_100, 3_000, 5_000, 20_000, 66_000)
-NUMBERS = (-1, -2, 255, 256, 65_536, 2**31 - 1, 2**31, -(2**31) - 1, 2**32, 2**37 - 1, 10**12, 2**53, 2**63 - 1, -(2**63), 2**63, 2**64 - 1)
+NUMBERS = (
+    -1,
+    -2,
+    255,
+    256,
+    65_536,
+    2**31 - 1,
+    2**31,
+    -(2**31) - 1,
+    2**32,
+    2**37 - 1,
+    10**12,
+    2**53,
+    2**63 - 1,
+    -(2**63),
+    2**63,
+    2**64 - 1,
+)
 SMALL_NUMBERS = (0, 1, 2, 3, 7, 8, 100, 1_000, 10_000)
 NESTED = tuple(map(Deep, (200, 900, 3_000, 20_000)))
 WRONG_TYPES = (None, True, -1, 1.5, float("inf"), "a", [], {}, [None], {"type": 1}, *NESTED)
@@ -150,13 +167,19 @@ def packed(tree: Any, live: Live = NO_PLACEHOLDERS) -> bytes:
     """Return a tree as msgpack, also one that no encoder would write."""
     match tree:
         case dict():
-            return b"\xdf" + len(tree).to_bytes(4) + b"".join(packed(key, live) + packed(value, live) for key, value in tree.items())
+            return (
+                b"\xdf"
+                + len(tree).to_bytes(4)
+                + b"".join(packed(key, live) + packed(value, live) for key, value in tree.items())
+            )
         case list():
             return b"\xdd" + len(tree).to_bytes(4) + b"".join(packed(item, live) for item in tree)
         case Many():
             return b"\xdd" + tree.times.to_bytes(4) + packed(tree.item, live) * tree.times
         case Deep():
-            before, _, after = packed(tree.around or [HOLE], live).partition(packed([HOLE]) if tree.around else packed(HOLE))
+            before, _, after = packed(tree.around or [HOLE], live).partition(
+                packed([HOLE]) if tree.around else packed(HOLE)
+            )
             opening = before + (b"\x91" if tree.around else b"")
             return opening * tree.depth + before + b"\x90" + after * (tree.depth + 1)
         case str() | Repeated() | Joined() | Json():
@@ -263,7 +286,9 @@ class Source:
         is_hostile = depth > 0 and self.one_in(rarity)
         if is_hostile and self.one_in(15):
             return self.pick(WRONG_TYPES)
-        if not is_hostile and (good := next((self._plausible[name] for name in names if name in self._plausible), None)):
+        if not is_hostile and (
+            good := next((self._plausible[name] for name in names if name in self._plausible), None)
+        ):
             return good(self) if callable(good) else self.pick(good)
 
         def inner(kind: inspect.Type) -> Any:
@@ -274,7 +299,11 @@ class Source:
                 return self.value(info.type, rarity, names, depth)
             case inspect.UnionType():
                 chosen = self.pick(info.types)
-                return self._scalar(chosen, is_hostile) if isinstance(chosen, _SCALARS) else self.value(chosen, rarity, (), depth)
+                return (
+                    self._scalar(chosen, is_hostile)
+                    if isinstance(chosen, _SCALARS)
+                    else self.value(chosen, rarity, (), depth)
+                )
             case inspect.StructType():
                 return self._struct(info, rarity, depth) if depth < 2 * _DEPTH_MAX else None
             case inspect.TupleType():

@@ -30,10 +30,17 @@ class PeerStack(Stack):
         return [f"  token: {token_ms}"]
 
     def plan(
-        self, nodes: Sequence[str], *, token_ms: int = 1000, heartbeat_networks: Sequence[str] = ("net0", "net1"),
-        networks: Sequence[str] = ("net0", "net1"), cables: Sequence[Cable] = (), two_node: bool = False,
-        observe: Sequence[str] = (), files: dict[str, tuple[str, int]] | None = None,
-    ) -> Plan:  # fmt: skip
+        self,
+        nodes: Sequence[str],
+        *,
+        token_ms: int = 1000,
+        heartbeat_networks: Sequence[str] = ("net0", "net1"),
+        networks: Sequence[str] = ("net0", "net1"),
+        cables: Sequence[Cable] = (),
+        two_node: bool = False,
+        observe: Sequence[str] = (),
+        files: dict[str, tuple[str, int]] | None = None,
+    ) -> Plan:
         empty = Plan(nodes=tuple(nodes), networks=tuple(networks))
         node_list = ""
         for number, node in enumerate(nodes, 1):

@@ -104,7 +104,10 @@ def main(verb: str, *words: str) -> int:
         if not pid:
             return NOT_RUNNING
         if words[1:] != ("/bin/true",):
-            os.execvp("nsenter", ["nsenter", "--target", pid, "--mount", "--pid", "env", "-i", f"PATH={os.environ['PATH']}", *words[1:]])
+            os.execvp(
+                "nsenter",
+                ["nsenter", "--target", pid, "--mount", "--pid", "env", "-i", f"PATH={os.environ['PATH']}", *words[1:]],
+            )
     elif verb == "rm":
         file.unlink()
     elif verb not in ("stop", "kill"):

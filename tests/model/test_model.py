@@ -59,7 +59,9 @@ CASES = read_cases()
 
 
 def run(command: tuple[str, ...], directory: Path, **variables: str) -> str:
-    result = subprocess.run(command, cwd=directory, env=os.environ | variables, capture_output=True, text=True, check=False)
+    result = subprocess.run(
+        command, cwd=directory, env=os.environ | variables, capture_output=True, text=True, check=False
+    )
     assert result.returncode == 0, result.stdout + result.stderr
     return result.stdout
 
@@ -80,7 +82,9 @@ def compile_model(tmp_path_factory: pytest.TempPathFactory) -> Callable[[str], P
     return compile_once
 
 
-@pytest.mark.skipif(bool(MISSING_TOOLS), reason=f"the model checker needs {' and '.join(MISSING_TOOLS)} (apt-get install spin gcc)")
+@pytest.mark.skipif(
+    bool(MISSING_TOOLS), reason=f"the model checker needs {' and '.join(MISSING_TOOLS)} (apt-get install spin gcc)"
+)
 @pytest.mark.parametrize(
     "case", [pytest.param(case, id=case.title, marks=[pytest.mark.soak] if case.is_large else []) for case in CASES]
 )
@@ -105,4 +109,6 @@ def test_cases_and_models_have_the_same_switches() -> None:
     """A misspelt switch would silently do nothing, and a rule without a case would not be checked."""
     source = (MODELS / "node.pml").read_text()
     assert {rule for case in CASES for rule in case.removed_rules} == set(re.findall(r'WITHOUT\("([^"]+)"\)', source))
-    assert {condition for case in CASES for condition in case.conditions} == set(re.findall(r'WITH\("([^"]+)"\)', source))
+    assert {condition for case in CASES for condition in case.conditions} == set(
+        re.findall(r'WITH\("([^"]+)"\)', source)
+    )

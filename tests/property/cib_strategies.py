@@ -135,5 +135,7 @@ def operations(draw: st.DrawFn) -> Operation:
         kind=kind,
         section=draw(st.sampled_from((section, section, None, "configuration", "tags", "bogus"))),
         xpath=xpath,
-        xml=xml, allow_create=draw(st.booleans()), force=draw(st.booleans()),
-    )  # fmt: skip
+        xml=xml,
+        allow_create=draw(st.booleans()),
+        force=draw(st.booleans()),
+    )

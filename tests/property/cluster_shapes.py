@@ -59,9 +59,13 @@ class _Shape:
         if meta and self.chance(0.1):
             values["requires"] = self.rnd.choice(("nothing", "quorum"))
         room = {"cpu": self.rnd.randint(1, 3)} if self.uses_utilization and self.chance(0.7) else {}
-        operations = f'<operations><op id="{name}-o" name="monitor" interval="10s"/></operations>' if self.chance(0.6) else ""
-        return (f'<primitive id="{name}" {AGENT.format(agent)}>{_pairs("meta_attributes", name + "-m", values)}'
-                f'{operations}{_pairs("utilization", name + "-u", dict(room))}</primitive>')
+        operations = (
+            f'<operations><op id="{name}-o" name="monitor" interval="10s"/></operations>' if self.chance(0.6) else ""
+        )
+        return (
+            f'<primitive id="{name}" {AGENT.format(agent)}>{_pairs("meta_attributes", name + "-m", values)}'
+            f"{operations}{_pairs('utilization', name + '-u', dict(room))}</primitive>"
+        )
 
     def resource(self, number: int) -> str:
         name = f"r{number}"
@@ -76,7 +80,7 @@ class _Shape:
             inside = self.primitive(f"{name}p", meta=False) if self.chance(0.5) else ""
             network = f'<network ip-range-start="192.168.122.{100 + 10 * number}"/>' if inside else ""
             replicas = self.rnd.randint(1, 3)
-            return (f'<bundle id="{name}"><docker image="image" replicas="{replicas}"/>{network}{inside}</bundle>')
+            return f'<bundle id="{name}"><docker image="image" replicas="{replicas}"/>{network}{inside}</bundle>'
         values: dict[str, object] = {}
         if self.chance(0.5):
             values["interleave"] = "true"
@@ -109,24 +113,34 @@ class _Shape:
         if self.chance(0.3):
             condition = rnd.choice(DATES + EXPRESSIONS).format(f"w{number}")
             score = rnd.choice(("20", "-20", "-INFINITY", "INFINITY"))
-            self.constraints.append(f'<rsc_location id="w{number}" rsc="{name}"><rule id="w{number}r" score="{score}">'
-                                    f'{condition}</rule></rsc_location>')
+            self.constraints.append(
+                f'<rsc_location id="w{number}" rsc="{name}"><rule id="w{number}r" score="{score}">'
+                f"{condition}</rule></rsc_location>"
+            )
         if self.chance(0.15):
             policy = rnd.choice(("stop", "freeze", "demote"))
-            self.constraints.append(f'<rsc_ticket id="t{number}" rsc="{name}" ticket="T{rnd.randint(1, 2)}" loss-policy="{policy}"/>')
+            self.constraints.append(
+                f'<rsc_ticket id="t{number}" rsc="{name}" ticket="T{rnd.randint(1, 2)}" loss-policy="{policy}"/>'
+            )
         if not number:
             return
         other = f"r{rnd.randrange(number)}"
         if self.chance(0.25):
             kind = rnd.choice(("Mandatory", "Optional", "Serialize"))
-            action = f' first-action="promote" then-action="{rnd.choice(("start", "promote"))}"' if other in self.promotable else ""
+            action = (
+                f' first-action="promote" then-action="{rnd.choice(("start", "promote"))}"'
+                if other in self.promotable
+                else ""
+            )
             if "promote" in action and name not in self.promotable:
                 action = ' first-action="promote" then-action="start"'
             self.constraints.append(f'<rsc_order id="d{number}" first="{other}" then="{name}" kind="{kind}"{action}/>')
         if self.chance(0.25):
             score = rnd.choice(("10", "INFINITY", "-20"))
             role = ' with-rsc-role="Master"' if other in self.promotable and self.chance(0.5) else ""
-            self.constraints.append(f'<rsc_colocation id="c{number}" rsc="{name}" with-rsc="{other}" score="{score}"{role}/>')
+            self.constraints.append(
+                f'<rsc_colocation id="c{number}" rsc="{name}" with-rsc="{other}" score="{score}"{role}/>'
+            )
 
     def sets(self) -> None:
         if len(self.names) < 3 or not self.chance(0.3):
@@ -135,11 +149,15 @@ class _Shape:
         references = "".join(f'<resource_ref id="{name}"/>' for name in chosen)
         sequential = self.rnd.choice(("true", "false"))
         if self.chance(0.5):
-            self.constraints.append(f'<rsc_order id="so" kind="{self.rnd.choice(("Mandatory", "Optional"))}">'
-                                    f'<resource_set id="so1" sequential="{sequential}">{references}</resource_set></rsc_order>')
+            self.constraints.append(
+                f'<rsc_order id="so" kind="{self.rnd.choice(("Mandatory", "Optional"))}">'
+                f'<resource_set id="so1" sequential="{sequential}">{references}</resource_set></rsc_order>'
+            )
         else:
-            self.constraints.append(f'<rsc_colocation id="sc" score="{self.rnd.choice(("INFINITY", "15"))}">'
-                                    f'<resource_set id="sc1" sequential="{sequential}">{references}</resource_set></rsc_colocation>')
+            self.constraints.append(
+                f'<rsc_colocation id="sc" score="{self.rnd.choice(("INFINITY", "15"))}">'
+                f'<resource_set id="sc1" sequential="{sequential}">{references}</resource_set></rsc_colocation>'
+            )
 
 
 def shaped(seed: int, nodes: int) -> etree._Element:
@@ -165,17 +183,27 @@ def shaped(seed: int, nodes: int) -> etree._Element:
     for number in range(1, nodes + 1):
         attributes = {"rack": rnd.randint(1, 3)} if shape.chance(0.6) else {}
         room = {"cpu": rnd.randint(2, 8)} if shape.uses_utilization else {}
-        node_text += (f'<node id="{number}" uname="n{number}">{_pairs("instance_attributes", f"n{number}-i", dict(attributes))}'
-                      f'{_pairs("utilization", f"n{number}-u", dict(room))}</node>')
-        scores = "".join(f'<nvpair id="s{number}-{i}" name="master-r{i}c" value="{rnd.choice((5, 10, 10, 15))}"/>' for i in range(count))
-        states += (f'<node_state id="{number}" uname="n{number}" {STATE}><lrm id="{number}"><lrm_resources/></lrm>'
-                   f'<transient_attributes id="{number}"><instance_attributes id="s{number}">{scores}</instance_attributes>'
-                   '</transient_attributes></node_state>')
-    granted = "".join(f'<ticket_state id="T{i}" granted="{rnd.choice(("true", "true", "false"))}" last-granted="1699990000"/>'
-                      for i in (1, 2))
+        node_text += (
+            f'<node id="{number}" uname="n{number}">{_pairs("instance_attributes", f"n{number}-i", dict(attributes))}'
+            f"{_pairs('utilization', f'n{number}-u', dict(room))}</node>"
+        )
+        scores = "".join(
+            f'<nvpair id="s{number}-{i}" name="master-r{i}c" value="{rnd.choice((5, 10, 10, 15))}"/>'
+            for i in range(count)
+        )
+        states += (
+            f'<node_state id="{number}" uname="n{number}" {STATE}><lrm id="{number}"><lrm_resources/></lrm>'
+            f'<transient_attributes id="{number}"><instance_attributes id="s{number}">{scores}</instance_attributes>'
+            "</transient_attributes></node_state>"
+        )
+    granted = "".join(
+        f'<ticket_state id="T{i}" granted="{rnd.choice(("true", "true", "false"))}" last-granted="1699990000"/>'
+        for i in (1, 2)
+    )
     quorum = 0 if shape.chance(0.08) else 1
     return etree.fromstring(
         f'<cib validate-with="pacemaker-3.9" crm_feature_set="3.16.1" epoch="1" num_updates="0" admin_epoch="0" have-quorum="{quorum}" '
         f'dc-uuid="1"><configuration><crm_config>{_pairs("cluster_property_set", "o", options)}</crm_config><nodes>{node_text}</nodes>'
         f"<resources>{resources}</resources><constraints>{''.join(shape.constraints)}</constraints></configuration>"
-        f"<status><tickets>{granted}</tickets>{states}</status></cib>")
+        f"<status><tickets>{granted}</tickets>{states}</status></cib>"
+    )

@@ -23,7 +23,9 @@ def trees(draw: st.DrawFn, depth: int = 3) -> etree._Element:
     return made
 
 
-TESTS = st.builds("[@{}='{}']".format, st.sampled_from(("id", "id-ref", "name")), st.sampled_from(NAMES)) | st.just("[2]")
+TESTS = st.builds("[@{}='{}']".format, st.sampled_from(("id", "id-ref", "name")), st.sampled_from(NAMES)) | st.just(
+    "[2]"
+)
 STEPS = st.builds(lambda tag, tests: f"/{tag}{''.join(tests)}", st.sampled_from(TAGS), st.lists(TESTS, max_size=2))
 PATHS = st.lists(STEPS, min_size=1, max_size=3).map("".join)
 
@@ -32,7 +34,11 @@ def by_xpath(root: etree._Element, path: str) -> etree._Element | None:
     return next(iter(root.xpath(path)), None)
 
 
-@given(trees(), st.lists(st.tuples(PATHS, st.sampled_from(("look", "remove", "rename"))), max_size=12), st.sampled_from(NAMES))
+@given(
+    trees(),
+    st.lists(st.tuples(PATHS, st.sampled_from(("look", "remove", "rename"))), max_size=12),
+    st.sampled_from(NAMES),
+)
 def test_they_lead_to_what_xpath_finds(top: etree._Element, todo: list[tuple[str, str]], name: str) -> None:
     root = etree.Element("cib")
     root.append(top)

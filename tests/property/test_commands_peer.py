@@ -26,7 +26,15 @@ from tests.waiting import PATIENCE_SECONDS
 PLACE = Path("/usr/sbin")
 SCHEMAS = output_schema.PLACE
 LINES = 25  # for each command; QUORATE_PEER_LINES=1000 is a campaign
-STAMPS = ("cib-last-written", "update-origin", "update-client", "update-user", "epoch", "num_updates", "crm_feature_set")
+STAMPS = (
+    "cib-last-written",
+    "update-origin",
+    "update-client",
+    "update-user",
+    "epoch",
+    "num_updates",
+    "crm_feature_set",
+)
 SECTIONS = "bans counts dc failcounts failures nodes operations options resources stack summary tickets times attributes".split()
 
 pytestmark = pytest.mark.skipif(
@@ -55,26 +63,49 @@ class Cluster:
 def crm_mon(of: Cluster) -> list[str]:
     sections = ",".join(of.rnd.sample(SECTIONS, 2))
     return ["crm_mon", "--output-as=xml"] + of.some(
-        ["-n"], ["-r"], ["-D"], ["-Q"], ["-f"], ["-o"], ["-c"], ["-L"], [f"--node={of.one(of.nodes)}"],
-        [f"--resource={of.one(of.resources)}"], [f"--include={sections}"], [f"--exclude={of.rnd.choice(SECTIONS)}"],
-    )  # fmt: skip
+        ["-n"],
+        ["-r"],
+        ["-D"],
+        ["-Q"],
+        ["-f"],
+        ["-o"],
+        ["-c"],
+        ["-L"],
+        [f"--node={of.one(of.nodes)}"],
+        [f"--resource={of.one(of.resources)}"],
+        [f"--include={sections}"],
+        [f"--exclude={of.rnd.choice(SECTIONS)}"],
+    )
 
 
 def crm_resource(of: Cluster) -> list[str]:
     resource, node = of.one(of.resources), of.one(of.nodes)
     places = of.some(["--node", node], ["--force"])
-    action = of.rnd.choice((
-        ["--list"], ["--list-raw"], ["--list-operations", "--node", node], ["--list-all-operations"], ["-r", resource, "--locate"],
-        ["-r", resource, "--query-xml"], ["-r", resource, "--get-property", "type"], ["-r", resource, "--constraints"],
-        ["-r", of.one(of.tops), "--set-parameter", "priority", "--meta", "--parameter-value", "3"],
-        ["-r", resource, "--delete-parameter", "priority", "--meta"], ["-r", resource, "--ban", "--node", node],
-        ["-r", resource, "--clear", *places], ["--clear", "--expired", "--node", node], ["-r", resource, "--move", *places],
-    ))  # fmt: skip
+    action = of.rnd.choice(
+        (
+            ["--list"],
+            ["--list-raw"],
+            ["--list-operations", "--node", node],
+            ["--list-all-operations"],
+            ["-r", resource, "--locate"],
+            ["-r", resource, "--query-xml"],
+            ["-r", resource, "--get-property", "type"],
+            ["-r", resource, "--constraints"],
+            ["-r", of.one(of.tops), "--set-parameter", "priority", "--meta", "--parameter-value", "3"],
+            ["-r", resource, "--delete-parameter", "priority", "--meta"],
+            ["-r", resource, "--ban", "--node", node],
+            ["-r", resource, "--clear", *places],
+            ["--clear", "--expired", "--node", node],
+            ["-r", resource, "--move", *places],
+        )
+    )
     return ["crm_resource", *action, "--output-as=xml"]
 
 
 def crm_attribute(of: Cluster) -> list[str]:
-    where = of.rnd.choice((["-t", "crm_config"], ["-t", "nodes"], ["-t", "status"], ["-l", "forever"], ["-l", "reboot"], ["-z"]))
+    where = of.rnd.choice(
+        (["-t", "crm_config"], ["-t", "nodes"], ["-t", "status"], ["-l", "forever"], ["-l", "reboot"], ["-z"])
+    )
     name = of.rnd.choice(("rack", "cpu", "batch-limit", "new", "stonith-enabled"))
     action = of.rnd.choice((["-G"], ["-G", "-d", "dflt"], ["-v", "5"], ["-v", "5", "-s", "own-set"], ["-D"]))
     return ["crm_attribute", *where, "-N", of.one(of.nodes), "-n", name, *action, "--output-as=xml"]
@@ -83,24 +114,42 @@ def crm_attribute(of: Cluster) -> list[str]:
 def cibadmin(of: Cluster) -> list[str]:
     id = of.rnd.choice(of.tops)
     resource = '<primitive id="{}" class="ocf" provider="pacemaker" type="Dummy"/>'
-    action = of.rnd.choice((
-        ["-Q", "-o", of.rnd.choice(("resources", "nodes", "constraints", "status"))], ["-Q", "--xpath", f"//*[@id='{id}']"],
-        ["-C", "-o", "resources", "-X", resource.format("new")], ["-C", "-o", "resources", "-X", resource.format(id)],
-        ["-D", "--xpath", "//rsc_location"], ["-D", "-o", "constraints", "-X", '<rsc_order id="nosuch"/>'],
-        ["-M", "--xpath", "//nosuch", "-X", resource.format("new")],
-        ["-M", "-c", "-o", "resources", "-X", resource.format("new")],
-    ))  # fmt: skip
+    action = of.rnd.choice(
+        (
+            ["-Q", "-o", of.rnd.choice(("resources", "nodes", "constraints", "status"))],
+            ["-Q", "--xpath", f"//*[@id='{id}']"],
+            ["-C", "-o", "resources", "-X", resource.format("new")],
+            ["-C", "-o", "resources", "-X", resource.format(id)],
+            ["-D", "--xpath", "//rsc_location"],
+            ["-D", "-o", "constraints", "-X", '<rsc_order id="nosuch"/>'],
+            ["-M", "--xpath", "//nosuch", "-X", resource.format("new")],
+            ["-M", "-c", "-o", "resources", "-X", resource.format("new")],
+        )
+    )
     return ["cibadmin", *action]
 
 
 def crm_ticket(of: Cluster) -> list[str]:
     ticket = ["-t", of.rnd.choice(("T1", "T2"))]
-    action = of.rnd.choice((
-        ["--info"], ["--details"], ["--raw"], ["--info", *ticket], ["--query-xml"], ["--query-xml", *ticket], ["--constraints"],
-        ["--standby", *ticket], ["--activate", *ticket], ["--cleanup", "--force", *ticket], ["-G", "granted", *ticket],
-        ["-S", "expires", "-v", "5", *ticket], ["-D", "last-granted", *ticket],
-        ["-r", "--force", "-S", "owner", "-v0", "-S", "expires", "-v", "7", "-S", "term", "-v4", *ticket], ["-s", "-D", "owner", *ticket],
-    ))  # fmt: skip
+    action = of.rnd.choice(
+        (
+            ["--info"],
+            ["--details"],
+            ["--raw"],
+            ["--info", *ticket],
+            ["--query-xml"],
+            ["--query-xml", *ticket],
+            ["--constraints"],
+            ["--standby", *ticket],
+            ["--activate", *ticket],
+            ["--cleanup", "--force", *ticket],
+            ["-G", "granted", *ticket],
+            ["-S", "expires", "-v", "5", *ticket],
+            ["-D", "last-granted", *ticket],
+            ["-r", "--force", "-S", "owner", "-v0", "-S", "expires", "-v", "7", "-S", "term", "-v4", *ticket],
+            ["-s", "-D", "owner", *ticket],
+        )
+    )
     return ["crm_ticket", *action]
 
 
@@ -126,8 +175,14 @@ def answer(text: str, code: int) -> object:
 
 def peers(line: list[str], file: Path) -> tuple[int, str]:
     environment = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "CIB_file": str(file), "TZ": "UTC", "LC_ALL": "C.UTF-8"}
-    done = subprocess.run([PLACE / line[0], *line[1:]], env=environment,
-        capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False)
+    done = subprocess.run(
+        [PLACE / line[0], *line[1:]],
+        env=environment,
+        capture_output=True,
+        text=True,
+        timeout=PATIENCE_SECONDS,
+        check=False,
+    )
     return done.returncode, done.stdout
 
 
@@ -137,9 +192,13 @@ def ours(line: list[str], file: Path) -> tuple[int, str]:
 
 
 @pytest.mark.parametrize("command", [crm_mon, crm_resource, crm_attribute, cibadmin, crm_ticket])
-def test_the_same_answer_as_pacemaker(command: Callable[[Cluster], list[str]], tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_same_answer_as_pacemaker(
+    command: Callable[[Cluster], list[str]], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv("TZ", "UTC")
-    monkeypatch.setattr(output_schema, "PLACE", SCHEMAS)  # the other tests' setting has attributes that this Pacemaker does not know
+    monkeypatch.setattr(
+        output_schema, "PLACE", SCHEMAS
+    )  # the other tests' setting has attributes that this Pacemaker does not know
     differ = []
     for seed in range(int(os.environ.get("QUORATE_PEER_LINES", LINES))):
         cluster = Cluster(seed)
@@ -153,6 +212,10 @@ def test_the_same_answer_as_pacemaker(command: Callable[[Cluster], list[str]], t
                 break
             results.append((code, answer(output, code), meaning(etree.parse(str(file)).getroot())))
         if len(results) == 2 and results[0] != results[1]:
-            which = [word for word, left, right in zip(("code", "output", "configuration"), *results, strict=True) if left != right]
+            which = [
+                word
+                for word, left, right in zip(("code", "output", "configuration"), *results, strict=True)
+                if left != right
+            ]
             differ.append(f"{seed}: {' '.join(line)}: {', '.join(which)} {results[0][0]} {results[1][0]}")
     assert not differ, "\n".join(differ)

@@ -18,11 +18,33 @@ KEY, OTHER_KEY = form.derive_key(b"k" * 32), form.derive_key(b"x" * 32)
 U32, U64, ID = st.integers(0, 2**32 - 1), st.integers(0, 2**64 - 1), st.binary(min_size=16, max_size=16)
 VALUES = st.builds(Value, slot=st.integers(0, 255), boot=ID, epoch=U64, lineage=U64)
 RECORDS = st.builds(
-    Record, node_id=U32, boot=ID, sequence=U64, wall_ms=U64, interval_ms=U32, watchdog_ms=U32, death_ms=U32, sees=U32,
-    complete=st.booleans(), manager=st.booleans(), ending=st.booleans(), end_failed=st.booleans(), answered=U64, end_ms=U32,
-    decided=U64, holder=VALUES, released=U64, renewal=U64, lease_ms=U32, margin_ms=U32, term=U64, tried=U64, accepted=U64,
-    value=VALUES, given_up=st.booleans(),
-)  # fmt: skip
+    Record,
+    node_id=U32,
+    boot=ID,
+    sequence=U64,
+    wall_ms=U64,
+    interval_ms=U32,
+    watchdog_ms=U32,
+    death_ms=U32,
+    sees=U32,
+    complete=st.booleans(),
+    manager=st.booleans(),
+    ending=st.booleans(),
+    end_failed=st.booleans(),
+    answered=U64,
+    end_ms=U32,
+    decided=U64,
+    holder=VALUES,
+    released=U64,
+    renewal=U64,
+    lease_ms=U32,
+    margin_ms=U32,
+    term=U64,
+    tried=U64,
+    accepted=U64,
+    value=VALUES,
+    given_up=st.booleans(),
+)
 SIZES = st.sampled_from(form.BLOCK_SIZES)
 
 

@@ -59,8 +59,14 @@ class World:
     def __init__(self, count: int, rates: list[int]) -> None:
         self.true = 0
         self.header = Header(
-            disk=b"d" * 16, key=b"o" * 32, block_bytes=BLOCK, cluster="c", created=0, base_term=1000, nodes=tuple(range(1, count + 1))
-        )  # fmt: skip
+            disk=b"d" * 16,
+            key=b"o" * 32,
+            block_bytes=BLOCK,
+            cluster="c",
+            created=0,
+            base_term=1000,
+            nodes=tuple(range(1, count + 1)),
+        )
         self.disk = bytearray(form.disk_bytes(BLOCK))
         for slot in range(count):
             blank = Record(node_id=slot + 1, boot=form.NO_BOOT)
@@ -76,10 +82,17 @@ class World:
         names = tuple(f"n{node}" for node in self.header.nodes)
         return DiskNode(
             Setup(
-                arbiter="disk", header=self.header, slot=slot, boot=self._boot(slot, boot), names=names,
-                interval_ms=500, timeout_ms=3_000, watch_ms=3_000, drift_ppm=DRIFT_PPM,
+                arbiter="disk",
+                header=self.header,
+                slot=slot,
+                boot=self._boot(slot, boot),
+                names=names,
+                interval_ms=500,
+                timeout_ms=3_000,
+                watch_ms=3_000,
+                drift_ppm=DRIFT_PPM,
             )
-        )  # fmt: skip
+        )
 
     def _boot(self, slot: int, boot: int) -> bytes:
         return form.boot_digest(f"{slot}-{boot}")
@@ -90,8 +103,6 @@ class World:
 
     def clock(self, node: Node, true: int | None = None) -> int:
         return (self.true if true is None else true) * node.rate // 1_000_000
-
-    # ---- what happens
 
     def give(self, node: Node, event: Event) -> None:
         for effect in node.machine.handle(event, self.clock(node)):
@@ -120,9 +131,15 @@ class World:
             node.believes_until = -1  # who gives it back has stopped before
         node.asked_at[self.key] = self.clock(node)
         question = Question(
-            arbiter="disk", key=self.key, operation=operation, cluster="c", holder=f"n{node.slot + 1}", epoch=node.epoch,
-            lineage=1, lease_ms=LEASE_MS,
-        )  # fmt: skip
+            arbiter="disk",
+            key=self.key,
+            operation=operation,
+            cluster="c",
+            holder=f"n{node.slot + 1}",
+            epoch=node.epoch,
+            lineage=1,
+            lease_ms=LEASE_MS,
+        )
         self.give(node, Questioned(client=self.key, question=question))
 
     def land(self, number: int, how: str) -> None:

@@ -25,7 +25,16 @@ from quorate.simulation.world import World
 from quorate.tools.failure import CommandFailed
 from quorate.tools.simulate.injection import parse_failure
 
-HUGE = ("9" * 30, "9" * 5_000, "-" + "9" * 5_000, f"{'9' * 400}h", f"P{'9' * 9}Y", f"PT{'9' * 400}S", "0" * 5_000 + "7", "1e999")
+HUGE = (
+    "9" * 30,
+    "9" * 5_000,
+    "-" + "9" * 5_000,
+    f"{'9' * 400}h",
+    f"P{'9' * 9}Y",
+    f"PT{'9' * 400}S",
+    "0" * 5_000 + "7",
+    "1e999",
+)
 OPTIONS = (*CLUSTER_OPTIONS, *RESOURCE_OPTIONS, *OPERATION_OPTIONS, *FENCING_OPTIONS)
 STATE = 'in_ccm="true" crmd="online" join="member" expected="member"'
 
@@ -49,7 +58,12 @@ def pairs(owner: str, tag: str, names: tuple[str, ...], value: str) -> str:
 
 def configuration(value: str) -> str:
     """Everything that has a number, as this value."""
-    meta = tuple(name for option in RESOURCE_OPTIONS for name in option.names if name not in ("target-role", "is-managed", "remote-node"))
+    meta = tuple(
+        name
+        for option in RESOURCE_OPTIONS
+        for name in option.names
+        if name not in ("target-role", "is-managed", "remote-node")
+    )
     times = " ".join(f'{name}="{value}"' for name in ("interval", "timeout", "start-delay", "interval-origin"))
     dates = " ".join(f'{name}="{value}"' for name in ("hours", "monthdays", "months", "years", "weekdays"))
     rule = (
@@ -65,7 +79,7 @@ def configuration(value: str) -> str:
     operations = f'<operations><op id="op" name="monitor" {times}/><op id="st" name="stop" {times}/></operations>'
     return (
         f'<resources><primitive id="one" class="ocf" provider="heartbeat" type="Dummy">{pairs("one", "meta_attributes", meta, value)}'
-        f'{pairs("one", "utilization", ("cpu",), value)}{operations}</primitive>'
+        f"{pairs('one', 'utilization', ('cpu',), value)}{operations}</primitive>"
         f'<clone id="many">{pairs("many", "meta_attributes", meta, value)}'
         f'<primitive id="part" class="ocf" provider="heartbeat" type="Dummy"/></clone>'
         f'</resources><constraints><rsc_location id="l" rsc="one">{rule}</rsc_location>{compared}'
@@ -75,9 +89,15 @@ def configuration(value: str) -> str:
 
 def status(value: str) -> str:
     known = " ".join(
-        f'{name}="{value}"' for name in ("call-id", "rc-code", "op-status", "interval", "last-rc-change", "exec-time", "queue-time")
+        f'{name}="{value}"'
+        for name in ("call-id", "rc-code", "op-status", "interval", "last-rc-change", "exec-time", "queue-time")
     )
-    failed = pairs("t", "instance_attributes", ("fail-count-one#monitor_0", "last-failure-one#monitor_0", "shutdown", "load"), value)
+    failed = pairs(
+        "t",
+        "instance_attributes",
+        ("fail-count-one#monitor_0", "last-failure-one#monitor_0", "shutdown", "load"),
+        value,
+    )
     history = f'<lrm_rsc_op id="one_last_0" operation="monitor" operation_key="one_monitor_0" transition-key="1:1:7:x" {known}/>'
     return (
         f'<node_state id="1" uname="n1" {STATE}><transient_attributes id="1">{failed}</transient_attributes><lrm id="1"><lrm_resources>'
@@ -88,13 +108,20 @@ def status(value: str) -> str:
 
 @pytest.mark.parametrize("text", HUGE, ids=range(len(HUGE)))
 def test_the_scheduler_reads_any_number(text: str) -> None:
-    options = pairs("o", "cluster_property_set", tuple(name for option in CLUSTER_OPTIONS for name in option.names), text)
+    options = pairs(
+        "o", "cluster_property_set", tuple(name for option in CLUSTER_OPTIONS for name in option.names), text
+    )
     nodes = f'<nodes><node id="1" uname="n1"/><node id="2" uname="n{text}"/></nodes>'
     whole = f"<configuration><crm_config>{options}</crm_config>{nodes}{configuration(text)}</configuration><status>{status(text)}</status>"
     cib = Cib.parse(f'<cib epoch="1" num_updates="0" admin_epoch="0">{whole}</cib>'.encode())
     read_devices(cib)
     actions = [action for synapse in schedule(cib.root, 1_800_000_000).graph.synapses for action in synapse.actions]
-    times = [value for action in actions for name, value in action.attributes.items() if name in ("CRM_meta_timeout", "CRM_meta_interval")]
+    times = [
+        value
+        for action in actions
+        for name, value in action.attributes.items()
+        if name in ("CRM_meta_timeout", "CRM_meta_interval")
+    ]
     assert all(-INTEGER_MAX <= int(value) <= INTEGER_MAX for value in times)
 
 
@@ -110,7 +137,11 @@ def test_a_running_cluster_takes_any_number() -> None:
     serial, request = life.new_request("huge")
     xml = f"<configuration>{configuration('9' * 30)}</configuration>".encode()
     answers: list[protocol.Answer] = []
-    life.ask("n1", protocol.CibChange(serial=serial, request=request, kind="modify", xml=xml, allow_create=True), answers.append)
+    life.ask(
+        "n1",
+        protocol.CibChange(serial=serial, request=request, kind="modify", xml=xml, allow_create=True),
+        answers.append,
+    )
     assert life.wait(lambda: bool(answers), 20 * SECOND)
     life.wait(lambda: False, 60 * SECOND)
     assert all(node.manager is not None for node in life.nodes.values())
@@ -140,6 +171,11 @@ def test_thousands_of_digits_in_settings_versions_and_durations():
     digits = "9" * 5000
     with pytest.raises(toml.NotToml):
         toml.values_of(f"token_ms = {digits}")
-    assert parse_metadata(f'<resource-agent name="a"><version>{digits}.1</version></resource-agent>'.encode()).restart_parameters is None
+    assert (
+        parse_metadata(
+            f'<resource-agent name="a"><version>{digits}.1</version></resource-agent>'.encode()
+        ).restart_parameters
+        is None
+    )
     with pytest.raises(SaidError):
         parse_duration(f"P{digits}D")

@@ -37,10 +37,16 @@ JSON = st.recursive(
 ANSWERS = st.fixed_dictionaries(
     {},
     optional={
-        "outcome": WORDS, "lock": st.sampled_from(["web", "db", ""]), "owner": WORDS, "token": st.integers() | WORDS,
-        "expires_in_ms": st.integers(), "epoch": st.integers(), "lineage": st.integers(), "message": JSON,
+        "outcome": WORDS,
+        "lock": st.sampled_from(["web", "db", ""]),
+        "owner": WORDS,
+        "token": st.integers() | WORDS,
+        "expires_in_ms": st.integers(),
+        "epoch": st.integers(),
+        "lineage": st.integers(),
+        "message": JSON,
     },
-)  # fmt: skip
+)
 BODIES = (
     st.binary(max_size=200)
     | JSON.map(lambda value: json.dumps(value).encode())
@@ -122,9 +128,11 @@ def _service(agent: ModuleType, interface: str, status: int, body: bytes) -> Any
 
 
 @given(
-    st.sampled_from(("json", "plain")), st.sampled_from((200, 400, 401, 403, 409, 500)), BODIES,
+    st.sampled_from(("json", "plain")),
+    st.sampled_from((200, 400, 401, 403, 409, 500)),
+    BODIES,
     st.sampled_from(("acquire", "renew", "release")),
-)  # fmt: skip
+)
 def test_an_answer_for_the_agent(agent: ModuleType, interface: str, status: int, body: bytes, operation: str):
     try:
         is_granted, token, _ = _service(agent, interface, status, body).ask(operation, 5)

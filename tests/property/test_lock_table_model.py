@@ -98,9 +98,14 @@ class Locks(RuleBasedStateMachine):
             for flight in self.flights:
                 flight.is_void = flight.is_void or flight.client is client
         request = LockRequest(
-            lock="web", operation=operation, owner=client.name, ttl_ms=ttl_ms, epoch=client.epoch, lineage=client.lineage,
+            lock="web",
+            operation=operation,
+            owner=client.name,
+            ttl_ms=ttl_ms,
+            epoch=client.epoch,
+            lineage=client.lineage,
             token=client.token if has_lease else 0,
-        )  # fmt: skip
+        )
         self.flights.append(Flight(client, request, client.clock(self.real_ms)))
 
     @rule(which=st.integers(0, 20), is_written=st.booleans(), crashes=st.sampled_from((False, False, False, True)))
@@ -203,14 +208,21 @@ def _forgets_at_restart(patch: pytest.MonkeyPatch) -> None:
 
 def _gives_tokens_again(patch: pytest.MonkeyPatch) -> None:
     whole = table.granted
-    patch.setattr(table, "granted", lambda *given, anew: msgspec.structs.replace(whole(*given, anew=anew), token=given[0].token or 1))
+    patch.setattr(
+        table,
+        "granted",
+        lambda *given, anew: msgspec.structs.replace(whole(*given, anew=anew), token=given[0].token or 1),
+    )
 
 
 def _renews_for_anybody(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(
-        table, "_renew",
-        lambda lock, request, at: table.LockReply(outcome=LockOutcome.GRANTED, lock=table.granted(lock, request, at, anew=False)),
-    )  # fmt: skip
+        table,
+        "_renew",
+        lambda lock, request, at: table.LockReply(
+            outcome=LockOutcome.GRANTED, lock=table.granted(lock, request, at, anew=False)
+        ),
+    )
 
 
 def _forgets_epochs(patch: pytest.MonkeyPatch) -> None:
@@ -220,20 +232,28 @@ def _forgets_epochs(patch: pytest.MonkeyPatch) -> None:
 def _shortens_leases(patch: pytest.MonkeyPatch) -> None:
     whole = table.granted
     patch.setattr(
-        table, "granted",
+        table,
+        "granted",
         lambda *given, anew: msgspec.structs.replace(
             whole(*given, anew=anew), expires_at=given[2].now + given[1].ttl_ms * MS, lease_ms=given[1].ttl_ms
         ),
-    )  # fmt: skip
+    )
 
 
 @pytest.mark.parametrize("plant", [_forgets_at_restart, _gives_tokens_again, _renews_for_anybody, _shortens_leases])
 def test_a_planted_bug_is_found(plant: Callable[[pytest.MonkeyPatch], None], monkeypatch: pytest.MonkeyPatch):
     plant(monkeypatch)
     eager = settings(
-        max_examples=2_000, stateful_step_count=80, deadline=None, phases=(Phase.generate,), database=None,
-        suppress_health_check=list(HealthCheck), print_blob=False, derandomize=True, report_multiple_bugs=False,
-    )  # fmt: skip
+        max_examples=2_000,
+        stateful_step_count=80,
+        deadline=None,
+        phases=(Phase.generate,),
+        database=None,
+        suppress_health_check=list(HealthCheck),
+        print_blob=False,
+        derandomize=True,
+        report_multiple_bugs=False,
+    )
     with pytest.raises(AssertionError):
         run_state_machine_as_test(Locks, settings=eager)
 

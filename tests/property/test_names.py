@@ -12,7 +12,9 @@ from quorate.model.files import is_below, is_name
 
 CLASSES = ("ocf", "lsb", "service", "systemd", "stonith", "heartbeat", "")
 FOLDERS = Folders(ocf=("/ocf/resource.d", "/own/agents"), fence=("/own/fence", "/usr/sbin"), lsb="/etc/init.d")
-TEXT = st.one_of(st.text(), st.text("./x_fence\0\n", max_size=12), st.from_regex(r"(\.\./|/|fence_x|x){1,5}", fullmatch=True))
+TEXT = st.one_of(
+    st.text(), st.text("./x_fence\0\n", max_size=12), st.from_regex(r"(\.\./|/|fence_x|x){1,5}", fullmatch=True)
+)
 
 
 @given(agent_class=st.sampled_from(CLASSES), provider=st.none() | TEXT, name=TEXT)

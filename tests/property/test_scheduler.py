@@ -26,9 +26,6 @@ SEEDS = st.integers(0, 100_000)
 NODES = st.integers(1, 4)
 
 
-# ---- random clusters ------------------------------------------------------------------------------------------------
-
-
 def _resource(rnd: random.Random, number: int) -> str:
     kind = rnd.choice(("primitive", "primitive", "group", "clone", "promotable"))
     stickiness = f'<meta_attributes id="t{number}"><nvpair id="ts{number}" name="resource-stickiness" value="10"/></meta_attributes>'
@@ -40,11 +37,15 @@ def _resource(rnd: random.Random, number: int) -> str:
         return f'<group id="r{number}">{stickiness}{members}</group>'
     if kind == "clone":
         meta = f'<nvpair id="v{number}" name="interleave" value="{rnd.choice(("true", "false"))}"/>'
-        return (f'<clone id="r{number}"><meta_attributes id="t{number}">{meta}</meta_attributes>'
-                f'<primitive id="r{number}c" {AGENT.format("Dummy")}/></clone>')
+        return (
+            f'<clone id="r{number}"><meta_attributes id="t{number}">{meta}</meta_attributes>'
+            f'<primitive id="r{number}c" {AGENT.format("Dummy")}/></clone>'
+        )
     meta = f'<nvpair id="v{number}" name="promotable" value="true"/>'
-    return (f'<clone id="r{number}"><meta_attributes id="t{number}">{meta}</meta_attributes>'
-            f'<primitive id="r{number}c" {AGENT.format("Stateful")}/></clone>')
+    return (
+        f'<clone id="r{number}"><meta_attributes id="t{number}">{meta}</meta_attributes>'
+        f'<primitive id="r{number}c" {AGENT.format("Stateful")}/></clone>'
+    )
 
 
 def cluster(seed: int, nodes: int) -> etree._Element:
@@ -57,7 +58,9 @@ def cluster(seed: int, nodes: int) -> etree._Element:
         name = f"r{position}"
         if rnd.random() < 0.5:
             score = rnd.choice(("50", "-50", "-INFINITY", "INFINITY"))
-            constraints.append(f'<rsc_location id="l{position}" rsc="{name}" node="n{rnd.randint(1, nodes)}" score="{score}"/>')
+            constraints.append(
+                f'<rsc_location id="l{position}" rsc="{name}" node="n{rnd.randint(1, nodes)}" score="{score}"/>'
+            )
         if position and rnd.random() < 0.4:
             other = f"r{rnd.randrange(position)}"
             constraints.append(f'<rsc_order id="d{position}" first="{other}" then="{name}"/>')
@@ -65,18 +68,23 @@ def cluster(seed: int, nodes: int) -> etree._Element:
             other = f"r{rnd.randrange(position)}"
             score = rnd.choice(("10", "INFINITY", "-INFINITY", "-20"))
             constraints.append(f'<rsc_colocation id="c{position}" rsc="{name}" with-rsc="{other}" score="{score}"/>')
-    scores = {n: "".join(f'<nvpair id="s{n}-{i}" name="master-r{i}c" value="{rnd.choice((5, 10))}"/>' for i in range(count))
-              for n in range(1, nodes + 1)}
+    scores = {
+        n: "".join(f'<nvpair id="s{n}-{i}" name="master-r{i}c" value="{rnd.choice((5, 10))}"/>' for i in range(count))
+        for n in range(1, nodes + 1)
+    }
     return etree.fromstring(
         '<cib have-quorum="1" dc-uuid="1"><configuration><crm_config><cluster_property_set id="s"><nvpair id="f" '
         'name="fencing-enabled" value="false"/></cluster_property_set></crm_config><nodes>'
         + "".join(f'<node id="{i}" uname="n{i}"/>' for i in range(1, nodes + 1))
         + f"</nodes><resources>{''.join(resources)}</resources><constraints>{''.join(constraints)}</constraints>"
         + "</configuration><status>"
-        + "".join(f'<node_state id="{i}" uname="n{i}" {STATE}><transient_attributes id="{i}"><instance_attributes id="s{i}">'
-                  f'{scores[i]}</instance_attributes></transient_attributes><lrm id="{i}"><lrm_resources/></lrm></node_state>'
-                  for i in range(1, nodes + 1))
-        + "</status></cib>")
+        + "".join(
+            f'<node_state id="{i}" uname="n{i}" {STATE}><transient_attributes id="{i}"><instance_attributes id="s{i}">'
+            f'{scores[i]}</instance_attributes></transient_attributes><lrm id="{i}"><lrm_resources/></lrm></node_state>'
+            for i in range(1, nodes + 1)
+        )
+        + "</status></cib>"
+    )
 
 
 def settled(root: etree._Element) -> etree._Element:
@@ -109,12 +117,12 @@ def disturbed(root: etree._Element, seed: int) -> etree._Element:
             etree.SubElement(block, "nvpair", {"id": "xt", "name": "target-role", "value": "Stopped"})
             resource.insert(0, block)
         case _:
-            etree.SubElement(result.find("configuration/constraints"), "rsc_location", {
-                "id": "x", "rsc": resource.get("id"), "node": node.get("uname"), "score": "-INFINITY"})
+            etree.SubElement(
+                result.find("configuration/constraints"),
+                "rsc_location",
+                {"id": "x", "rsc": resource.get("id"), "node": node.get("uname"), "score": "-INFINITY"},
+            )
     return result
-
-
-# ---- what must hold -------------------------------------------------------------------------------------------------
 
 
 def has_cycle(graph: Graph) -> bool:
@@ -130,7 +138,9 @@ def has_cycle(graph: Graph) -> bool:
 def sequence(graph: Graph, seed: int) -> Iterator[Action]:
     """The actions in one of the sequences that the graph allows."""
     rnd = random.Random(seed)
-    actions = {action.id: (action, {n for n in synapse.inputs}) for synapse in graph.synapses for action in synapse.actions}
+    actions = {
+        action.id: (action, {n for n in synapse.inputs}) for synapse in graph.synapses for action in synapse.actions
+    }
     done: set[int] = set()
     while True:
         ready = sorted(n for n, (_, needs) in actions.items() if n not in done and not needs & actions.keys() - done)
@@ -154,8 +164,9 @@ class Watch(msgspec.Struct):
 
     def __post_init__(self) -> None:
         for rsc in self.ws.resources:
-            primitives = [rsc] if not rsc.children else [
-                leaf for child in rsc.children for leaf in (child.children or [child])]
+            primitives = (
+                [rsc] if not rsc.children else [leaf for child in rsc.children for leaf in (child.children or [child])]
+            )
             self.members[rsc.id] = sorted({leaf.id.split(":")[0] for leaf in primitives})
             if rsc.clone is not None:
                 self.cloned.add(rsc.id)
@@ -201,7 +212,9 @@ class Watch(msgspec.Struct):
                 assert self.is_up(first), f"{identifier}: {name} starts before {first}"
         for identifier, one, two in self.apart:
             if holder in (one, two):
-                assert not self.places(one) & self.places(two), f"{identifier}: {one} and {two} are both on {action.node}"
+                assert not self.places(one) & self.places(two), (
+                    f"{identifier}: {one} and {two} are both on {action.node}"
+                )
 
 
 def check_the_way(root: etree._Element, seed: int) -> None:
@@ -219,7 +232,9 @@ def check_the_end(root: etree._Element) -> None:
     for element in root.find("configuration/constraints"):
         if element.tag == "rsc_colocation" and element.get("score") == "INFINITY":
             dependent, primary = element.get("rsc"), element.get("with-rsc")
-            assert watch.places(dependent) <= watch.places(primary), f"{element.get('id')}: {dependent} is without {primary}"
+            assert watch.places(dependent) <= watch.places(primary), (
+                f"{element.get('id')}: {dependent} is without {primary}"
+            )
     for name, members in watch.members.items():
         for member in members:
             assert name in watch.cloned or len(watch.active[member]) <= 1, f"{member} is active twice"
@@ -229,16 +244,25 @@ def placement(root: etree._Element) -> dict[str, str]:
     """Primitive on node -> role."""
     ws = schedule(root, NOW).working_set
     assert ws is not None
-    return {f"{rsc.id.split(':')[0]} {rsc.assigned.name}": rsc.next_role.text for rsc in ws.all_resources
-            if not rsc.children and rsc.assigned is not None and rsc.next_role > Role.STOPPED}
+    return {
+        f"{rsc.id.split(':')[0]} {rsc.assigned.name}": rsc.next_role.text
+        for rsc in ws.all_resources
+        if not rsc.children and rsc.assigned is not None and rsc.next_role > Role.STOPPED
+    }
 
 
 def shuffled(root: etree._Element, seed: int) -> etree._Element:
     """The same cluster written in another order wherever order has no meaning."""
     rnd = random.Random(seed)
     result = deepcopy(root)
-    for path in ("configuration/constraints", "configuration/nodes", "status", "configuration/crm_config/cluster_property_set",
-                 "status/node_state/transient_attributes/instance_attributes", "status/node_state/lrm/lrm_resources"):
+    for path in (
+        "configuration/constraints",
+        "configuration/nodes",
+        "status",
+        "configuration/crm_config/cluster_property_set",
+        "status/node_state/transient_attributes/instance_attributes",
+        "status/node_state/lrm/lrm_resources",
+    ):
         for element in result.iterfind(path):
             children = list(element)
             rnd.shuffle(children)
@@ -247,8 +271,12 @@ def shuffled(root: etree._Element, seed: int) -> etree._Element:
 
 
 def left_to_do(root: etree._Element) -> list[str]:
-    return [action.key for synapse in schedule(root, NOW).graph.synapses for action in synapse.actions
-            if action.kind is not ActionKind.PSEUDO]
+    return [
+        action.key
+        for synapse in schedule(root, NOW).graph.synapses
+        for action in synapse.actions
+        if action.kind is not ActionKind.PSEUDO
+    ]
 
 
 def come_to_rest(root: etree._Element) -> etree._Element:
@@ -260,9 +288,6 @@ def come_to_rest(root: etree._Element) -> etree._Element:
         result = settled(result)
     assert left_to_do(result) == []
     return result
-
-
-# ---- the properties -------------------------------------------------------------------------------------------------
 
 
 @at_least(60, deadline=None, derandomize=True)

@@ -27,7 +27,9 @@ CHANGED_SHARE_MAX = 0.12
 SHAPES = 40
 SHAPES_DIFFER_MAX = 2
 
-pytestmark = pytest.mark.skipif(not os.access(PEER, os.X_OK), reason="Pacemaker's crm_simulate is not installed: 0 clusters compared")
+pytestmark = pytest.mark.skipif(
+    not os.access(PEER, os.X_OK), reason="Pacemaker's crm_simulate is not installed: 0 clusters compared"
+)
 Decision = set[tuple[str, str | None]]
 
 
@@ -41,22 +43,34 @@ def peers(root: etree._Element, scratch: Path) -> Decision:
     if root.get("validate-with") is None:
         text = text.replace("<cib ", '<cib validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0" ', 1)
     (scratch / "cib.xml").write_text(text)
-    subprocess.run([PEER, "-x", scratch / "cib.xml", "-t", MOMENT, "-R", "-Q", "-G", scratch / "graph.xml"], check=True,
-                   capture_output=True, timeout=PATIENCE_SECONDS)
+    subprocess.run(
+        [PEER, "-x", scratch / "cib.xml", "-t", MOMENT, "-R", "-Q", "-G", scratch / "graph.xml"],
+        check=True,
+        capture_output=True,
+        timeout=PATIENCE_SECONDS,
+    )
     graph = etree.parse(str(scratch / "graph.xml")).getroot()
-    return {(plain(action.get("operation_key", "")), action.get("on_node"))
-            for action in graph.iterfind("synapse/action_set/rsc_op")}
+    return {
+        (plain(action.get("operation_key", "")), action.get("on_node"))
+        for action in graph.iterfind("synapse/action_set/rsc_op")
+    }
 
 
 def ours(root: etree._Element) -> Decision:
-    return {(plain(action.key), action.node) for synapse in schedule(root, NOW).graph.synapses for action in synapse.actions
-            if action.kind is ActionKind.RESOURCE}
+    return {
+        (plain(action.key), action.node)
+        for synapse in schedule(root, NOW).graph.synapses
+        for action in synapse.actions
+        if action.kind is ActionKind.RESOURCE
+    }
 
 
 def concerns_a_change(root: etree._Element) -> bool:
     clones = {element.get("id") for element in root.iterfind("configuration/resources/clone")}
-    return any(element.get("with-rsc") in clones or element.get("score", "").startswith("-")
-               for element in root.iterfind("configuration/constraints/rsc_colocation"))
+    return any(
+        element.get("with-rsc") in clones or element.get("score", "").startswith("-")
+        for element in root.iterfind("configuration/constraints/rsc_colocation")
+    )
 
 
 @pytest.mark.parametrize("kind", ["cold", "disturbed"])

@@ -30,13 +30,16 @@ places = st.integers(1, 6)
 LOCK = {"url": "https://lock:1", "token_file": "/t"}
 
 
-
 def ends(agreed: Agreed, network: int) -> dict[str, str]:
     return {node.name: f"10.9.{network}.{node.id % 250 + 1}" for node in agreed.nodes}
 
 
 changes = st.one_of(
-    st.builds(lambda name, at: lambda a: change.node_added(a, name, [f"10.{n}.0.{at}" for n, _ in enumerate(a.links)]), names, places),
+    st.builds(
+        lambda name, at: lambda a: change.node_added(a, name, [f"10.{n}.0.{at}" for n, _ in enumerate(a.links)]),
+        names,
+        places,
+    ),
     st.builds(lambda name: lambda a: change.node_removed(a, name), names),
     st.builds(lambda name, other: lambda a: change.node_renamed(a, name, other), names, names),
     st.builds(lambda name, at: lambda a: change.link_changed(a, "net0", {name: f"10.0.0.{at}"}, {}), names, places),

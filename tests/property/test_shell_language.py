@@ -57,13 +57,14 @@ def test_a_primitive_comes_back(
         st.tuples(
             st.lists(ID, min_size=1, max_size=3, unique=True),
             st.sampled_from(["", "start", "promote"]),
-            st.sampled_from([{}, {"sequential": "false"}, {"require-all": "false"},
-                             {"sequential": "false", "require-all": "false"}]),
+            st.sampled_from(
+                [{}, {"sequential": "false"}, {"require-all": "false"}, {"sequential": "false", "require-all": "false"}]
+            ),
         ),
         min_size=1,
         max_size=4,
     )
-)  # fmt: skip
+)
 def test_resource_sets_come_back(sets: list[tuple[list[str], str, dict[str, str]]]) -> None:
     element = etree.Element("rsc_order", id="o", kind="Mandatory")
     for members, action, attributes in sets:

@@ -52,7 +52,11 @@ def test_order_limits_and_end(graph: Graph, data: st.DataObject) -> None:
             transition.begin(Flight(action=action, key=transition.key(action)))
             flights = [flight.action for flight in transition.flights.values()]
             assert not graph.batch_limit or len(flights) <= graph.batch_limit
-            alike = [f for f in flights if f.node == action.node and (f.operation == "start") == (action.operation == "start")]
+            alike = [
+                f
+                for f in flights
+                if f.node == action.node and (f.operation == "start") == (action.operation == "start")
+            ]
             assert len(alike) <= node_limit
             moving = sum(each.operation == "migrate_to" and each.node == action.node for each in flights)
             assert graph.migration_limit < 0 or action.operation != "migrate_to" or moving <= graph.migration_limit

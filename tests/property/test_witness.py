@@ -66,7 +66,9 @@ def test_one_winner_and_no_cut_without_proof(story: list[tuple[str, str, tuple[s
 
 KEYS = st.sampled_from(["boot_id", "members", "serves", "leaving", "operation", "ttl_ms", "action", "target", "x"])
 leaves = st.none() | st.booleans() | st.integers(-(2**63), 2**63) | st.text(max_size=9)
-trees = st.recursive(leaves, lambda inner: st.lists(inner, max_size=4) | st.dictionaries(KEYS, inner, max_size=5), max_leaves=12)
+trees = st.recursive(
+    leaves, lambda inner: st.lists(inner, max_size=4) | st.dictionaries(KEYS, inner, max_size=5), max_leaves=12
+)
 
 
 @given(st.binary(max_size=300) | trees.map(msgspec.json.encode))

@@ -188,9 +188,14 @@ class CorosyncCluster(GroupCluster):
     """N nodes on simulated Corosync with stub managers, under the same checker."""
 
     def __init__(
-        self, seed: int | str, nodes: int, *, token_ms: int = 1000, links: tuple[str, ...] = ("lan",),
+        self,
+        seed: int | str,
+        nodes: int,
+        *,
+        token_ms: int = 1000,
+        links: tuple[str, ...] = ("lan",),
         make_machine: MachineFactory = CorosyncGroup,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self.world = World(seed)
         self.network = Network(self.world, tuple(link for link in links if not link.startswith("serial")))
         self.token_ns = token_ms * MILLISECOND

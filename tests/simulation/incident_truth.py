@@ -212,10 +212,18 @@ class Play:
         holder = f'<instance_attributes id="nodes-{number}">{pair}</instance_attributes>'
         xml = f'<nodes><node id="{number}" uname="{node}">{holder}</node></nodes>'
         serial, request = self.cluster.new_request("standby")
-        self.cluster.ask(self.other(node), protocol.CibChange(
-            serial=serial, request=request, kind="modify", section="nodes", allow_create=True, command=f"crm node standby {node}",
-            xml=xml.encode(),
-        ))  # fmt: skip
+        self.cluster.ask(
+            self.other(node),
+            protocol.CibChange(
+                serial=serial,
+                request=request,
+                kind="modify",
+                section="nodes",
+                allow_create=True,
+                command=f"crm node standby {node}",
+                xml=xml.encode(),
+            ),
+        )
 
     def power_off(self, node: str) -> None:
         self.cluster.nodes[node].unplugged = self.luck.random() < 0.5
@@ -226,8 +234,6 @@ class Play:
         self.cluster.network.partition({number}, {each.id for each in self.cluster.nodes.values()} - {number})
         self.cluster.wires_changed()
         self.truth.cut(node)
-
-    # ---- faults: each returns the cause, and what it is about -------------------------------------------------------
 
     def dies(self) -> tuple[IncidentCause, str]:
         service = self.a_service()
@@ -274,7 +280,9 @@ class Play:
     def is_fenced_by_hand(self) -> tuple[IncidentCause, str]:
         node = self.a_node()
         serial, request = self.cluster.new_request("fence")
-        self.cluster.ask(self.other(node), protocol.FenceAsked(serial=serial, request=request, target=node, action="reboot"))
+        self.cluster.ask(
+            self.other(node), protocol.FenceAsked(serial=serial, request=request, target=node, action="reboot")
+        )
         return IncidentCause.ORDER, node
 
     def loses_power(self) -> tuple[IncidentCause, str]:
@@ -341,11 +349,23 @@ class Play:
 
 
 FAULTS = (
-    Play.dies, Play.dies_and_cannot_be_stopped, Play.one_of_many_dies, Play.loses_power, Play.loses_power_and_cannot_start_there,
-    Play.loses_power_and_waits_for_a_person, Play.loses_power_for_good, Play.is_cut_off, Play.is_emptied,
-    Play.is_emptied_and_cannot_be_stopped, Play.goes_away_and_comes_home, Play.dies_and_cannot_start_there, Play.promoted_dies,
-    Play.promoted_loses_power, Play.loses_power_and_the_device_is_slow, Play.is_fenced_by_hand,
-)  # fmt: skip
+    Play.dies,
+    Play.dies_and_cannot_be_stopped,
+    Play.one_of_many_dies,
+    Play.loses_power,
+    Play.loses_power_and_cannot_start_there,
+    Play.loses_power_and_waits_for_a_person,
+    Play.loses_power_for_good,
+    Play.is_cut_off,
+    Play.is_emptied,
+    Play.is_emptied_and_cannot_be_stopped,
+    Play.goes_away_and_comes_home,
+    Play.dies_and_cannot_start_there,
+    Play.promoted_dies,
+    Play.promoted_loses_power,
+    Play.loses_power_and_the_device_is_slow,
+    Play.is_fenced_by_hand,
+)
 
 
 def played(seed: int, directory: Path) -> tuple[str, str, Told]:
@@ -359,11 +379,23 @@ def played(seed: int, directory: Path) -> tuple[str, str, Told]:
     truth.ends()
     play.tapes.write(directory)
     is_over = all(until is not None for _, _, until in truth.away) and fault is not Play.loses_power_for_good
-    teller = next(name for name, node in play.cluster.nodes.items() if name not in truth._booted and name not in truth._unreachable)
-    return fault.__name__, teller, Told(
-        cause=cause, about=about, begins=begins, ends=truth.worked_at if is_over else None, away=tuple(_shown(truth.away)),
-        last_answer=truth.last_answer,
-    )  # fmt: skip
+    teller = next(
+        name
+        for name, node in play.cluster.nodes.items()
+        if name not in truth._booted and name not in truth._unreachable
+    )
+    return (
+        fault.__name__,
+        teller,
+        Told(
+            cause=cause,
+            about=about,
+            begins=begins,
+            ends=truth.worked_at if is_over else None,
+            away=tuple(_shown(truth.away)),
+            last_answer=truth.last_answer,
+        ),
+    )
 
 
 def _shown(away: list[tuple[Service, int, int | None]]) -> Iterator[tuple[Service, int, int | None]]:

@@ -14,7 +14,10 @@ def settings(count: int = 2, *, more: str = "", two_node: bool | None = None, li
     names = NODES[:count]
     nodes = "".join(f'[[nodes]]\nname = "{name}"\nid = {i + 1}\n' for i, name in enumerate(names))
     addresses = [", ".join(f'{name} = "10.{net}.0.{i + 1}"' for i, name in enumerate(names)) for net in range(links)]
-    wires = "".join(f'[[links]]\nname = "net{net}"\nkind = "udp"\naddresses = {{ {given} }}\n' for net, given in enumerate(addresses))
+    wires = "".join(
+        f'[[links]]\nname = "net{net}"\nkind = "udp"\naddresses = {{ {given} }}\n'
+        for net, given in enumerate(addresses)
+    )
     quorum = "[quorum]\ntwo_node = true\n" if (count == 2 if two_node is None else two_node) else ""
     return Settings.parse(f'cluster = "proved"\nnode = "db1"\n{quorum}{nodes}{wires}{more}', "quorate.toml")
 
@@ -37,10 +40,12 @@ def devices(count: int = 2, **values: str) -> str:
     return "".join(device(f"fence-{name}", pcmk_host_list=name, **values) for name in NODES[:count])
 
 
-def service(name: str, *, monitor: str = "10s", stop: str = "", agent: str = "Dummy", more: str = "", **meta: str) -> str:
+def service(
+    name: str, *, monitor: str = "10s", stop: str = "", agent: str = "Dummy", more: str = "", **meta: str
+) -> str:
     operations = f'<op id="{name}-m" name="monitor" interval="{monitor}" timeout="20s"/>' if monitor else ""
     operations += f'<op id="{name}-s" name="stop" interval="0" timeout="{stop}"/>' if stop else ""
-    inside = f'{pairs(name, "meta_attributes", **meta)}{more}<operations>{operations}</operations>'
+    inside = f"{pairs(name, 'meta_attributes', **meta)}{more}<operations>{operations}</operations>"
     return f'<primitive id="{name}" class="ocf" provider="heartbeat" type="{agent}">{inside}</primitive>'
 
 
@@ -62,12 +67,14 @@ def cib(
 ) -> Cib:
     """`nodes`: what stands within the elements of some of them."""
     inner = nodes or {}
-    listed = "".join(f'<node id="{i + 1}" uname="{name}">{inner.get(name, "")}</node>' for i, name in enumerate(NODES[:count]))
+    listed = "".join(
+        f'<node id="{i + 1}" uname="{name}">{inner.get(name, "")}</node>' for i, name in enumerate(NODES[:count])
+    )
     return Cib.parse(
         (
             '<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0"><configuration>'
-            f'<crm_config>{pairs("cib-bootstrap-options", "cluster_property_set", **options)}</crm_config><nodes>{listed}</nodes>'
-            f'<resources>{"".join(resources)}</resources><constraints>{constraints}</constraints>'
+            f"<crm_config>{pairs('cib-bootstrap-options', 'cluster_property_set', **options)}</crm_config><nodes>{listed}</nodes>"
+            f"<resources>{''.join(resources)}</resources><constraints>{constraints}</constraints>"
             f"{levels}{STICKY}</configuration><status>{status}</status></cib>"
         ).encode()
     )

@@ -15,12 +15,22 @@ from quorate.simulation.random_faults.self_fencing import SERVICE
 class Schedule(Observer):
     """Plays faults and commands, and remembers which nodes were fenced or reset."""
 
-    def __init__(self, recipe: str, size: int, *, failover_time: str = AUTO, engine: str = "heartbeat", seed: int = 1) -> None:
+    def __init__(
+        self, recipe: str, size: int, *, failover_time: str = AUTO, engine: str = "heartbeat", seed: int = 1
+    ) -> None:
         defence = (RECIPES | SELF_FENCING_RECIPES)[recipe]
         plan = SeedPlan(
-            size=size, trouble_ns=0, kinds=(), rounds=1, two_node=defence.two_node, policy="stop", stonith=defence.stonith, recipe=recipe,
-            engine=engine, failover_time=failover_time,
-        )  # fmt: skip
+            size=size,
+            trouble_ns=0,
+            kinds=(),
+            rounds=1,
+            two_node=defence.two_node,
+            policy="stop",
+            stonith=defence.stonith,
+            recipe=recipe,
+            engine=engine,
+            failover_time=failover_time,
+        )
         self.cluster = cluster = PlannedCluster(seed, plan)
         self.fenced: list[str] = []
         self.reset: list[str] = []

@@ -99,8 +99,6 @@ class Run:
             act()
             self._check()
 
-    # ---- what happens to the services ------------------------------------------------------------------------------------
-
     def _dies(self, service: Service) -> None:
         self._after(self._random.randrange(10, 150) * SECOND, lambda: self._dies(service))
         if not service.lives:
@@ -123,7 +121,9 @@ class Run:
             return False
         is_late = self._random.random() < self._late
         for _ in range(1 + (self._random.random() < self._doubled)):
-            delay = self._random.randrange(SECOND, 30 * SECOND) if is_late else self._random.randrange(MILLISECOND, NEWS_NS)
+            delay = (
+                self._random.randrange(SECOND, 30 * SECOND) if is_late else self._random.randrange(MILLISECOND, NEWS_NS)
+            )
             self._after(delay, lambda: self._hear(service))
         return not is_late
 
@@ -143,14 +143,23 @@ class Run:
         for service in self._services.values():
             self._after(self._random.randrange(0, 5 * SECOND), lambda each=service: self._dies(each))  # type: ignore[misc]
 
-    # ---- the cluster, as far as it is needed -----------------------------------------------------------------------------
-
     def _ask(self, service: Service, operation: str, interval: int = 0) -> None:
         self._number += 1
         request = ActionRequest(
-            key=f"{self._number}:1:0:u", node=NODE, executor=NODE, resource=service.name, agent_class="lsb", provider=None, agent="x",
-            operation=operation, interval_ms=interval // MILLISECOND, timeout_ms=20_000, target_rc=0, parameters={}, meta={},
-        )  # fmt: skip
+            key=f"{self._number}:1:0:u",
+            node=NODE,
+            executor=NODE,
+            resource=service.name,
+            agent_class="lsb",
+            provider=None,
+            agent="x",
+            operation=operation,
+            interval_ms=interval // MILLISECOND,
+            timeout_ms=20_000,
+            target_rc=0,
+            parameters={},
+            meta={},
+        )
         if interval:
             service.is_watched, service.due = True, self._now
         elif operation == "stop":
@@ -175,8 +184,6 @@ class Run:
                 self._after(pause, lambda: self._ask(service, "start"))
             case "start":
                 self._after(pause, lambda: self._ask(service, "monitor", service.interval))
-
-    # ---- the executor ----------------------------------------------------------------------------------------------------
 
     def _give(self, event: ev.Event | ev.Inner) -> None:
         for effect in self._executor.handle(event, Moment(self._now)):
@@ -233,15 +240,18 @@ class Run:
         self._number += 1
         heapq.heappush(self._queue, (self._now + delay, self._number, act))
 
-    # ---- rules -----------------------------------------------------------------------------------------------------------
-
     def _judge_failure(self, service: Service) -> None:
         if not service.found_dead:
             self._break("failed-without-agent", service)
         if service.is_early and self._is_stopping:
             self._break("failed-at-shutdown", service)
         lately = [at for at in service.deaths if self._now - at < 5 * SECOND]
-        if service.is_early and service.is_supervised and len(lately) == 1 and any(at >= lately[0] for at in service.restarts):
+        if (
+            service.is_early
+            and service.is_supervised
+            and len(lately) == 1
+            and any(at >= lately[0] for at in service.restarts)
+        ):
             self._break("supervised-failed", service)
 
     def _judge_early(self, service: Service) -> None:
@@ -250,7 +260,9 @@ class Run:
         if service.is_supervised:
             return  # it is asked again after a bad answer
         lately = [at for at in service.early if self._now - at < 59 * SECOND]
-        if len(lately) > 10 or len(lately) > 1 and lately[-1] - lately[-2] < SECOND - 2 * MONITOR_NS:  # the first had to wait
+        if (
+            len(lately) > 10 or len(lately) > 1 and lately[-1] - lately[-2] < SECOND - 2 * MONITOR_NS
+        ):  # the first had to wait
             self._break("storm", service)
 
     def _check(self) -> None:
@@ -259,7 +271,10 @@ class Run:
                 continue
             if self._now > max(service.due, service.died) + 3 * MONITOR_NS:
                 self._break("later-than-polling", service)
-            is_quiet = sum(self._now - at < 120 * SECOND for at in service.events) < 5 and service.died - service.started > 2 * SETTLES_NS
+            is_quiet = (
+                sum(self._now - at < 120 * SECOND for at in service.events) < 5
+                and service.died - service.started > 2 * SETTLES_NS
+            )
             if service.is_told and is_quiet and self._now > service.died + NEWS_NS + SECOND + 4 * MONITOR_NS:
                 self._break("late", service)
 
@@ -269,9 +284,17 @@ class Run:
 
 NOTHING = ev.StoredState(promised=0, position=None, cib=None)  # type: ignore[arg-type]
 RIGHTS = ev.Situation(
-    view=None, synced=True, node=NODE, dc=NODE, online=(NODE,), graced=(), absent=(), boot_ids=(), incarnation=1,
+    view=None,
+    synced=True,
+    node=NODE,
+    dc=NODE,
+    online=(NODE,),
+    graced=(),
+    absent=(),
+    boot_ids=(),
+    incarnation=1,
     rights=ev.Rights(keep=True, fence=True, write=True, take_over=True, quorate=True, policy="stop"),
-)  # fmt: skip
+)
 
 
 def broken(seeds: Sequence[int]) -> str:
@@ -285,7 +308,9 @@ def broken(seeds: Sequence[int]) -> str:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog="service_news", description="Services that end, and news of it that cannot be trusted.")
+    parser = argparse.ArgumentParser(
+        prog="service_news", description="Services that end, and news of it that cannot be trusted."
+    )
     parser.add_argument("--seeds", type=int, default=1000, help="how many; default: 1000")
     parser.add_argument("--first", type=int, default=0, help="the first one")
     chosen = parser.parse_args()

@@ -35,8 +35,11 @@ HOUR_NS = 3600 * SECOND
 DEGRADED = 190
 _DISK = FilePlace(point="/srv", type="ext4", source="/dev/sda1", device="8:1")
 _WORDS = {
-    "processor": "of a processor", "disk": "waited for the disk", "stopped-disk": "completed no request", "silent": "waited for an answer",
-}  # fmt: skip
+    "processor": "of a processor",
+    "disk": "waited for the disk",
+    "stopped-disk": "completed no request",
+    "silent": "waited for an answer",
+}
 
 
 class Truth(msgspec.Struct, frozen=True):
@@ -59,15 +62,25 @@ class Truth(msgspec.Struct, frozen=True):
             case "processor":
                 monitor = ProcessSample(pid=9, parent=1, name="sh", states="RRRR", ran_ms=20, waited_ms=900)
             case "silent":
-                monitor = ProcessSample(pid=9, parent=1, name="curl", states="SSSS", call="poll",
-                                  sockets=(Socket(kind="tcp", state="open", peer="10.0.0.1:80"),))  # fmt: skip
+                monitor = ProcessSample(
+                    pid=9,
+                    parent=1,
+                    name="curl",
+                    states="SSSS",
+                    call="poll",
+                    sockets=(Socket(kind="tcp", state="open", peer="10.0.0.1:80"),),
+                )
             case _:
                 monitor = ProcessSample(pid=9, parent=1, name="cat", states="DDDD", call="read", **disk)  # type: ignore[arg-type]
         service = ProcessSample(pid=5, parent=1, name="db", states="DDDD", part="service", call="fsync", **disk)  # type: ignore[arg-type]
         is_silent = self.is_stopped or self.kind == "stopped-disk"
-        return WaitSample(first=9, window_ms=1000, processes=(monitor, service) if self.is_stopped else (monitor,),
-                    devices={"8:1": BlockDevice(name="/dev/sda1", completed=0 if is_silent else 40)},
-                    answered_ms=200 if self.answers else -1)  # fmt: skip
+        return WaitSample(
+            first=9,
+            window_ms=1000,
+            processes=(monitor, service) if self.is_stopped else (monitor,),
+            devices={"8:1": BlockDevice(name="/dev/sda1", completed=0 if is_silent else 40)},
+            answered_ms=200 if self.answers else -1,
+        )
 
 
 class Run:
@@ -89,9 +102,20 @@ class Run:
         self._give(ev.Started(boot_id="b", incarnation=1, stored=NOTHING, wall=5_000))
         self._give(RIGHTS)
         request = ActionRequest(
-            key="1:1:0:u", node=NODE, executor=NODE, resource="db", agent_class="lsb", provider=None, agent="x", operation="monitor",
-            interval_ms=INTERVAL_S * 1000, timeout_ms=LIMIT_S * 1000, target_rc=0, parameters={}, meta={},
-        )  # fmt: skip
+            key="1:1:0:u",
+            node=NODE,
+            executor=NODE,
+            resource="db",
+            agent_class="lsb",
+            provider=None,
+            agent="x",
+            operation="monitor",
+            interval_ms=INTERVAL_S * 1000,
+            timeout_ms=LIMIT_S * 1000,
+            target_rc=0,
+            parameters={},
+            meta={},
+        )
         run = self._give(ev.Committed(entry=request, view_index=1, mine=False))
         for number in range(MONITORS):
             assert run is not None

@@ -66,9 +66,14 @@ class Tapes:
                 number += 1
                 frames = Frames()
                 opening = Opening(
-                    release=__version__, cluster="simulated", node=node, boot_id="", at=began,
-                    wall_ns=WALL_EPOCH * SECOND + began + (ahead_ns or {}).get(node, 0), checkpoint=start,
-                )  # fmt: skip
+                    release=__version__,
+                    cluster="simulated",
+                    node=node,
+                    boot_id="",
+                    at=began,
+                    wall_ns=WALL_EPOCH * SECOND + began + (ahead_ns or {}).get(node, 0),
+                    checkpoint=start,
+                )
                 (place / f"{number:08}.rec").write_bytes(frames.begin(opening) + frames.frame(moments.encode(heard)))
 
     @property

@@ -34,5 +34,7 @@ def test_a_proof_plays_what_is_inside() -> None:
     proof = prove(settings(), configuration, chosen=lambda fault: fault.text in texts, seeds=1)
     assert proof.services == ("web",) and {each.text for each in proof.verdicts} == set(texts)
     struck = [each for each in proof.verdicts if each.word is not Word.SURVIVES]
-    assert len(struck) == 4 and all(each.word is Word.OUTAGE and each.worst.where["web"] == ("box-0",) for each in struck), struck
+    assert len(struck) == 4 and all(
+        each.word is Word.OUTAGE and each.worst.where["web"] == ("box-0",) for each in struck
+    ), struck
     assert not any(each.worst.fenced for each in struck if "power" not in each.text)

@@ -12,7 +12,9 @@ from quorate.simulation.world import World
 
 def test_the_change_waits_for_the_arbiters_word() -> None:
     cluster = AdministeredCluster(World(1), ["n1", "n2"], (LOCK,))
-    assert cluster.wait(lambda: all(cluster.agreed(name) for name in ("n1", "n2")) and not idle.busy(cluster), 60 * SECOND)
+    assert cluster.wait(
+        lambda: all(cluster.agreed(name) for name in ("n1", "n2")) and not idle.busy(cluster), 60 * SECOND
+    )
     present = cluster.agreed("n1")
     assert present is not None
     cluster.nodes["n2"].ask_to_stop()

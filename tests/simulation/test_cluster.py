@@ -83,8 +83,12 @@ def test_every_fault_kind_can_happen():
 def test_every_recipe_can_happen():
     plans = [plan_for(seed) for seed in range(300)]
     assert {(plan.policy, plan.stonith) for plan in plans if plan.size > 2} >= {
-        ("ignore", True), ("demote", True), ("suicide", True), ("stop", False), ("freeze", False)
-    }  # fmt: skip
+        ("ignore", True),
+        ("demote", True),
+        ("suicide", True),
+        ("stop", False),
+        ("freeze", False),
+    }
     assert {plan.policy for plan in plans if plan.two_node} == {"stop", "freeze", "demote", "ignore"}
 
 

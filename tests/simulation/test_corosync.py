@@ -41,8 +41,6 @@ def test_the_same_seed_gives_the_same_trace_under_any_hash_seed() -> None:
     assert len(hash_seeds.outputs(program)) == 1
 
 
-# ---- planted bugs ---------------------------------------------------------------------------------------------------
-
 _freeze = CorosyncGroup._freeze
 
 

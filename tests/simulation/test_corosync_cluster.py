@@ -79,8 +79,6 @@ def test_of_two_words_about_quorum_the_later_one_counts() -> None:
         assert all(manager.situation.view and not manager.situation.view.vetoed for manager in managers)
 
 
-# ---- planted bugs ---------------------------------------------------------------------------------------------------
-
 _on_quorum = CorosyncGroup._on_quorum
 _dispatch = CorosyncGroup._dispatch
 _freeze = CorosyncGroup._freeze

@@ -20,9 +20,15 @@ from quorate.simulation.daily.run import Day
 from quorate.simulation.world import World
 
 QUICK_BUGS = (
-    "leaver-is-empty", "waits-for-the-slow", "reload-forgets", "no-retry-in-turn", "starts-despite-doubt", "doubt-never-ends",
-    "requires-ignored", "tickets-not-held",
-)  # fmt: skip
+    "leaver-is-empty",
+    "waits-for-the-slow",
+    "reload-forgets",
+    "no-retry-in-turn",
+    "starts-despite-doubt",
+    "doubt-never-ends",
+    "requires-ignored",
+    "tickets-not-held",
+)
 ONE_DAY = """
 from quorate.analysis.shell import crm
 from quorate.simulation.daily.campaign import play

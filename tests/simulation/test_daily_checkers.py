@@ -57,13 +57,23 @@ def where(day: Day, resource: str) -> tuple[str, str]:
 
 def start_of(resource: str) -> fx.RunAgent:
     return fx.RunAgent(
-        key="run-1", resource=resource, agent_class="ocf", provider="simulated", agent="Service", operation="start",
-        interval_ms=0, timeout_ms=20_000, parameters={}, meta={},
-    )  # fmt: skip
+        key="run-1",
+        resource=resource,
+        agent_class="ocf",
+        provider="simulated",
+        agent="Service",
+        operation="start",
+        interval_ms=0,
+        timeout_ms=20_000,
+        parameters={},
+        meta={},
+    )
 
 
 def power_off(target: str) -> fx.RunFenceAgent:
-    return fx.RunFenceAgent(key="fence:1", agent="fence_sim", action="off", timeout_ms=1_000, parameters={"port": target})
+    return fx.RunFenceAgent(
+        key="fence:1", agent="fence_sim", action="off", timeout_ms=1_000, parameters={"port": target}
+    )
 
 
 def test_a_second_owner(one: Day) -> None:
@@ -73,7 +83,9 @@ def test_a_second_owner(one: Day) -> None:
 
 
 def test_a_second_promotion(replicated: Day) -> None:
-    replica = next(name for name, node in replicated.cluster.nodes.items() if not node.machine.services["db"].is_promoted)
+    replica = next(
+        name for name, node in replicated.cluster.nodes.items() if not node.machine.services["db"].is_promoted
+    )
     replicated.cluster.nodes[replica].machine.services["db"].is_promoted = True
     assert violation(lambda: replicated.cluster.notify(lambda each: each.promoted(replica, "db"))) == "two-promoted"
 
@@ -81,7 +93,10 @@ def test_a_second_promotion(replicated: Day) -> None:
 def test_a_start_before_the_promotion_has_ended(replicated: Day) -> None:
     running = RunningAction(key="run-9", resource="db", operation="promote", began_at=0, manager_run=1)
     replicated.cluster.nodes["n2"].machine.agents["run-9"] = running
-    assert violation(lambda: replicated.cluster.notify(lambda each: each.begins("n1", start_of("app")))) == "begun-too-early"
+    assert (
+        violation(lambda: replicated.cluster.notify(lambda each: each.begins("n1", start_of("app"))))
+        == "begun-too-early"
+    )
 
 
 def test_two_sides_that_serve_on_the_operators_word_do_not_await_each_other() -> None:
@@ -138,7 +153,9 @@ def test_at_rest_something_does_not_run(one: Day) -> None:
 def test_at_rest_the_cluster_has_forgotten_what_runs(one: Day) -> None:
     idle.check(one.cluster)
     _, other = where(one, "one")
-    one.cluster.nodes[other].machine.services["one"] = RunningService(since=0, agent="Service", parameters={"setting": "a"})
+    one.cluster.nodes[other].machine.services["one"] = RunningService(
+        since=0, agent="Service", parameters={"setting": "a"}
+    )
     assert violation(lambda: idle.check(one.cluster)) == "forgotten"
 
 

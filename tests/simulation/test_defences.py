@@ -83,7 +83,10 @@ def test_a_few_of_all_pairs(script: Script) -> None:
 def test_who_serves_is_as_the_page_says(recipe: str, situation: str, expected: str) -> None:
     assert cell(recipe, situation) == expected
     page = (Path(__file__).parents[2] / "docs" / "split-brain.md").read_text()
-    head, row = (next(line for line in page.splitlines() if line.startswith(start)) for start in ("| Defence |", f"| `{recipe}`:"))
+    head, row = (
+        next(line for line in page.splitlines() if line.startswith(start))
+        for start in ("| Defence |", f"| `{recipe}`:")
+    )
     cells = dict(zip(head.split(" | "), row.split(" | "), strict=True))
     assert next(cell for name, cell in cells.items() if name.strip(" |") == situation).strip(" |") == expected
 
@@ -136,7 +139,9 @@ def test_those_who_were_left_behind_have_no_quorum_though_they_are_most() -> Non
 
 
 @pytest.mark.parametrize("is_mutated", [False, True])
-def test_a_grant_is_given_away_only_when_nobody_counts_it_any_more(monkeypatch: pytest.MonkeyPatch, is_mutated: bool) -> None:
+def test_a_grant_is_given_away_only_when_nobody_counts_it_any_more(
+    monkeypatch: pytest.MonkeyPatch, is_mutated: bool
+) -> None:
     """The service moves, and the heartbeats are cut before the other node has heard that the grant was taken back."""
     schedule = Schedule("lock-held", 2)
     cluster, withdraw = schedule.cluster, Arbitration._withdraw
@@ -163,7 +168,9 @@ def test_a_grant_is_given_away_only_when_nobody_counts_it_any_more(monkeypatch: 
 def test_a_node_that_was_isolated_starts_nothing_while_the_other_still_stops(monkeypatch: pytest.MonkeyPatch) -> None:
     """It meets the third in the moment in which that loses who serves, and whose stops take 15 s."""
     monkeypatch.setitem(RECIPES, "majority", Recipe(name="majority", text="", stonith=False, watchdog=True, sizes=(3,)))
-    plan = SeedPlan(size=3, trouble_ns=0, kinds=("partition",), two_node=False, policy="stop", stonith=False, recipe="majority")
+    plan = SeedPlan(
+        size=3, trouble_ns=0, kinds=("partition",), two_node=False, policy="stop", stonith=False, recipe="majority"
+    )
     cluster = PlannedCluster(1, plan)
     cluster.configuration = one_service(sorted(cluster.nodes), stonith=False)
     cluster.one_owner.exclusive = cluster.configuration.exclusive
@@ -189,8 +196,12 @@ def test_a_node_that_was_isolated_starts_nothing_while_the_other_still_stops(mon
 
 
 def test_a_dead_cable_to_the_router_does_not_stop_the_two_that_are_left(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setitem(RECIPES, "three", Recipe(name="three", text="", arbiters=RECIPES["reference"].arbiters, sizes=(3,)))
-    cluster = PlannedCluster(1, SeedPlan(size=3, trouble_ns=0, kinds=("partition",), two_node=False, policy="stop", recipe="three"))
+    monkeypatch.setitem(
+        RECIPES, "three", Recipe(name="three", text="", arbiters=RECIPES["reference"].arbiters, sizes=(3,))
+    )
+    cluster = PlannedCluster(
+        1, SeedPlan(size=3, trouble_ns=0, kinds=("partition",), two_node=False, policy="stop", recipe="three")
+    )
     cluster.form()
     cluster.in_trouble = True
     manager = cluster.nodes["n1"].manager

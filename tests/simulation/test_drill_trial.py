@@ -87,7 +87,9 @@ def test_a_takeover_that_was_over_between_two_looks_has_been_one(site: Site, mon
 
 
 @pytest.mark.parametrize("told_after_s", [0, 8])
-def test_a_home_that_boots_at_once_does_not_spare_the_takeover(site: Site, monkeypatch: pytest.MonkeyPatch, told_after_s: int) -> None:
+def test_a_home_that_boots_at_once_does_not_spare_the_takeover(
+    site: Site, monkeypatch: pytest.MonkeyPatch, told_after_s: int
+) -> None:
     """The configuration prefers the home, and that may be a member again before the fence device has told of its success."""
     assert site.day.write("constraints", f'<rsc_location id="home" rsc="{site.name}" node="{site.home}" score="1000"/>')
     fence = site.cluster.fence
@@ -122,9 +124,15 @@ class KilledError(BaseException):
 @pytest.mark.parametrize(
     ("is_hard", "step", "is_after"),
     [
-        *((False, step, is_after) for step, is_after in (("_begin", False), ("_there", False), ("_wait", False), ("_settled", False))),
+        *(
+            (False, step, is_after)
+            for step, is_after in (("_begin", False), ("_there", False), ("_wait", False), ("_settled", False))
+        ),
         *((False, step, is_after) for step, is_after in (("_back", False), ("_measured", True), ("_back", True))),
-        *((True, step, is_after) for step, is_after in (("_way", False), ("_there", False), ("_wait", False), ("_back", False))),
+        *(
+            (True, step, is_after)
+            for step, is_after in (("_way", False), ("_there", False), ("_wait", False), ("_back", False))
+        ),
     ],
 )
 def test_a_drill_that_is_stopped_in_any_step_leaves_the_service_running(

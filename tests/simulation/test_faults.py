@@ -27,8 +27,15 @@ from quorate.simulation.world import World
 
 
 def test_every_fault_has_a_row() -> None:
-    modules = [importlib.import_module(f"{faults.__name__}.{each.name}") for each in pkgutil.iter_modules(faults.__path__)]
-    defined = {each for module in modules for each in vars(module).values() if isinstance(each, type) and issubclass(each, Fault)}
+    modules = [
+        importlib.import_module(f"{faults.__name__}.{each.name}") for each in pkgutil.iter_modules(faults.__path__)
+    ]
+    defined = {
+        each
+        for module in modules
+        for each in vars(module).values()
+        if isinstance(each, type) and issubclass(each, Fault)
+    }
     assert defined - {Fault, NodeFault} == {row.fault for row in FAULTS.values()}, "add a row to FAULTS"
 
 
@@ -37,7 +44,9 @@ def test_a_fault_that_campaigns_draw_begins_and_ends_and_has_a_text(name: str) -
     row = FAULTS[name]
     engine = "corosync" if row.needs is Needs.COROSYNC else "heartbeat"
     recipe = "reference" if row.needs is Needs.ARBITER else ""
-    cluster = PlannedCluster(1, SeedPlan(size=2, trouble_ns=0, kinds=(), two_node=True, policy="stop", engine=engine, recipe=recipe))
+    cluster = PlannedCluster(
+        1, SeedPlan(size=2, trouble_ns=0, kinds=(), two_node=True, policy="stop", engine=engine, recipe=recipe)
+    )
     if name == "service-dies":
         cluster.form()
     for node in cluster.nodes.values():
@@ -49,7 +58,9 @@ def test_a_fault_that_campaigns_draw_begins_and_ends_and_has_a_text(name: str) -
     fault.mend(cluster)
 
 
-@pytest.mark.parametrize("engine", [ViewsEngines, HeartbeatEngines, CorosyncEngines], ids=lambda engine: engine.__name__)
+@pytest.mark.parametrize(
+    "engine", [ViewsEngines, HeartbeatEngines, CorosyncEngines], ids=lambda engine: engine.__name__
+)
 def test_a_service_is_taken_over_after_a_power_cut_on_every_engine(engine: MakeEngine) -> None:
     world = World(1)
     cluster = SimulatedCluster.of(world, first_settings(["n1", "n2", "n3"]), cib_of(), engine)

@@ -67,11 +67,10 @@ def test_a_token_that_adapts_loses_nobody_who_runs(seed: int) -> None:
 
 
 def test_the_same_seed_gives_the_same_trace_under_any_hash_seed() -> None:
-    program = "from quorate.simulation.group_run import run_group; r = run_group(5, 5); print(r.digest, r.steps, r.views)"
+    program = (
+        "from quorate.simulation.group_run import run_group; r = run_group(5, 5); print(r.digest, r.steps, r.views)"
+    )
     assert len(hash_seeds.outputs(program)) == 1
-
-
-# ---- promises on time, at token 1000 ms ---------------------------------------------------------------------------
 
 
 def together(nodes: int = 3, links: tuple[str, ...] = ("lan",), token_ms: int = 1000) -> GroupCluster:
@@ -454,9 +453,6 @@ def test_newcomers_that_a_member_cannot_hear_take_nobodys_place() -> None:
     assert shown.count("nodes=(1, 2, 3)") == 3 and shown.count("nodes=(4, 5)") == 2
     cluster.network.heal()
     assert settle_ms(cluster) < 1500
-
-
-# ---- releases that speak different versions -------------------------------------------------------------------------
 
 
 def speaking(*versions: tuple[int, int]) -> GroupCluster:

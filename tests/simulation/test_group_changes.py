@@ -37,7 +37,9 @@ def test_a_node_that_missed_a_change_of_the_token_comes_back() -> None:
     cluster.change(newest, {})
     cluster.run(15)
     assert cluster.settled() and cluster.are_together()
-    assert all(node.engine is not None and node.engine.configuration.beat_ns == SECOND for node in cluster.nodes.values())
+    assert all(
+        node.engine is not None and node.engine.configuration.beat_ns == SECOND for node in cluster.nodes.values()
+    )
 
 
 def test_who_has_not_got_the_settings_holds_them_up_and_is_named() -> None:

@@ -59,7 +59,9 @@ def test_a_service_keeps_its_ticket(size: int, owner: str, returning: int, pause
     start_and_manage(day, *day.names[::returning])
     assert day.cluster.nodes[owner].machine.services.get("branch") is service
     manager = day.cluster.nodes["n1"].manager
-    assert manager is not None and not any(status.get_attribute(manager.state.cib, name, ATTRIBUTE) for name in day.names)
+    assert manager is not None and not any(
+        status.get_attribute(manager.state.cib, name, ATTRIBUTE) for name in day.names
+    )
 
 
 @pytest.mark.parametrize("returning", [1, -1], ids=["first back first", "last back first"])
@@ -87,7 +89,9 @@ def test_a_revocation_that_overtakes_the_restoring_entry_wins() -> None:
     state = cib("")
     for granted, is_refused in (("false", False), ("true", True)):
         xml = f'<tickets><ticket_state id="site" granted="{granted}"/></tickets>'.encode()
-        change = entries.Change(request=granted, origin="n1", client="", user="", kind="create", section="status", xml=xml)
+        change = entries.Change(
+            request=granted, origin="n1", client="", user="", kind="create", section="status", xml=xml
+        )
         assert bool(carry_out(state, change)) is is_refused
     assert [ticket.get("granted") for ticket in state.status.iter("ticket_state")] == ["false"]
 

@@ -42,11 +42,16 @@ def differences(one: Incident, truth: Told) -> list[str]:
     if not is_near(one.ends, None if truth.ends is None else wall(truth.ends)):
         found.append(f"it ended at {truth.ends}, not {one.ends and one.ends - wall(0)}")
     told = sorted((each.resource, each.is_promoted, each.since, each.noticed, each.until) for each in one.interruptions)
-    true = sorted((*service, wall(since), until and wall(until), truth.last_answer[service, since]) for service, since, until in truth.away)
+    true = sorted(
+        (*service, wall(since), until and wall(until), truth.last_answer[service, since])
+        for service, since, until in truth.away
+    )
     if [each[:2] for each in told] != [each[:2] for each in true]:
         return [*found, f"away were {[each[0] for each in true]}, not {[each[0] for each in told]}"]
     for (name, _, since, noticed, until), (_, _, began, ended, answered) in zip(told, true, strict=True):
-        if not (since - NEAR_NS <= began <= noticed + NEAR_NS and is_near(until, ended) and is_near(since, wall(answered))):
+        if not (
+            since - NEAR_NS <= began <= noticed + NEAR_NS and is_near(until, ended) and is_near(since, wall(answered))
+        ):
             figures = [round((at - wall(0)) / SECOND, 2) for at in (since, noticed, until or wall(0))]
             truth_s = [round((at - wall(0)) / SECOND, 2) for at in (wall(answered), began, ended or wall(0))]
             found.append(f"{name} was away {truth_s}, not {figures}")

@@ -26,7 +26,9 @@ LOST_S = 120
 def report(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A service dies and cannot be stopped, so its node is fenced. Later another node loses its power."""
     tapes = Tapes(every=200)
-    cluster = PlannedCluster(3, SeedPlan(size=3, trouble_ns=0, kinds=(), two_node=False, policy="stop"), make_manager=tapes.make)
+    cluster = PlannedCluster(
+        3, SeedPlan(size=3, trouble_ns=0, kinds=(), two_node=False, policy="stop"), make_manager=tapes.make
+    )
     cluster.form()
     cluster.world.run_until(40 * SECOND)
     node = next(node for node in cluster.nodes.values() if "service1" in node.machine.services)
@@ -49,9 +51,16 @@ def report(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def test_the_chain_begins_with_the_first_cause_and_ends_with_what_was_done(report: Path):
     told = "\n".join(of_incident(report, day((WALL_EPOCH + 50) * SECOND), "service1", None))
     steps = [
-        "monitor of service1 on", "FAILED after 0.1 s: not running", "stop of service", "is to be fenced", "IS FENCED", "service1 started",
-        "Not served: service1 for", "In short: monitor of service1", "was fenced",
-    ]  # fmt: skip
+        "monitor of service1 on",
+        "FAILED after 0.1 s: not running",
+        "stop of service",
+        "is to be fenced",
+        "IS FENCED",
+        "service1 started",
+        "Not served: service1 for",
+        "In short: monitor of service1",
+        "was fenced",
+    ]
     places = [told.find(step) for step in steps]
     assert -1 not in places and places == sorted(places), told
     assert "was lost" not in told  # it was silent because it was fenced
@@ -63,7 +72,9 @@ def test_without_a_time_it_is_the_last_one(report: Path):
 
 
 def test_another_member_tells_the_same(report: Path):
-    survivors = [node for node in ("n1", "n2", "n3") if "IS FENCED" in "\n".join(of_incident(report, "last", None, node))]
+    survivors = [
+        node for node in ("n1", "n2", "n3") if "IS FENCED" in "\n".join(of_incident(report, "last", None, node))
+    ]
     assert len(survivors) >= 2
 
 
@@ -84,14 +95,18 @@ def test_a_mistake_gets_one_sentence(report: Path, arguments: list[str], said: s
 
 
 def test_a_node_that_has_booted_says_how_long_it_was_away(report: Path):
-    told = "\n".join(line for node in ("n1", "n2", "n3") for line in of_incident(report, day((WALL_EPOCH + 50) * SECOND), None, node))
+    told = "\n".join(
+        line for node in ("n1", "n2", "n3") for line in of_incident(report, day((WALL_EPOCH + 50) * SECOND), None, node)
+    )
     (seconds,) = re.findall(r"has no record of the last ([\d.]+) s", told)
     assert float(seconds) > 1
 
 
 def test_a_node_that_ran_on_is_not_called_fenced(tmp_path: Path):
     tapes = Tapes(every=200)
-    cluster = PlannedCluster(3, SeedPlan(size=3, trouble_ns=0, kinds=(), two_node=False, policy="stop"), make_manager=tapes.make)
+    cluster = PlannedCluster(
+        3, SeedPlan(size=3, trouble_ns=0, kinds=(), two_node=False, policy="stop"), make_manager=tapes.make
+    )
     cluster.form()
     cluster.world.run_until(40 * SECOND)
     cluster.power_switch.lie = 1.0
@@ -108,7 +123,9 @@ def test_a_node_that_ran_on_is_not_called_fenced(tmp_path: Path):
 
 def test_every_node_begins_with_the_event_that_was_true(tmp_path: Path):
     tapes = Tapes(every=200)
-    cluster = PlannedCluster(3, SeedPlan(size=3, trouble_ns=0, kinds=(), two_node=False, policy="stop"), make_manager=tapes.make)
+    cluster = PlannedCluster(
+        3, SeedPlan(size=3, trouble_ns=0, kinds=(), two_node=False, policy="stop"), make_manager=tapes.make
+    )
     cluster.form()
     cluster.world.run_until(40 * SECOND)
     node = next(node for node in cluster.nodes.values() if "service1" in node.machine.services)
@@ -121,5 +138,7 @@ def test_every_node_begins_with_the_event_that_was_true(tmp_path: Path):
     tapes.write(tmp_path)
     for teller in cluster.nodes:
         lines = list(of_incident(tmp_path, "last", None, teller))
-        assert day((WALL_EPOCH + 43) * SECOND) in lines[0] and lines[2].endswith(f"a process of service1 ended on {node.name}"), lines
+        assert day((WALL_EPOCH + 43) * SECOND) in lines[0] and lines[2].endswith(
+            f"a process of service1 ended on {node.name}"
+        ), lines
         assert not any("Two times" in line for line in lines), lines

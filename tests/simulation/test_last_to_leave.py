@@ -32,7 +32,9 @@ def test_what_was_renamed_while_it_ran_is_found_and_stopped_when_both_nodes_are_
     passes(3)  # it is fenced, and boots
     cluster.nodes[serving].ask_to_stop()
     passes(3)
-    assert cluster.nodes[serving].departed and cluster.nodes[other].manager is None and cluster.owners("web") == [serving]
+    assert (
+        cluster.nodes[serving].departed and cluster.nodes[other].manager is None and cluster.owners("web") == [serving]
+    )
     passes(20)
     cluster.nodes[serving].start_software()
     passes(20)

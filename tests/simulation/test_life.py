@@ -149,7 +149,9 @@ def agreed(*votes: int) -> Agreed:
         ((1, 1, 1, 1, 1), (1, 4, 1, 1, 1), [("n1", "n2")]),
     ],
 )
-def test_the_worst_sides_of_a_change(present: tuple[int, ...], following: tuple[int, ...], sides: list[tuple[str, ...]]) -> None:
+def test_the_worst_sides_of_a_change(
+    present: tuple[int, ...], following: tuple[int, ...], sides: list[tuple[str, ...]]
+) -> None:
     assert worst_sides(agreed(*present), agreed(*following), "n1") == sides
 
 
@@ -161,7 +163,9 @@ def test_a_node_that_is_only_added_changes_no_majority() -> None:
 def test_a_file_that_was_put_right_is_read_while_the_manager_runs() -> None:
     """Else it would go on as a wish, and with another file that is edited later it would remove a node."""
     cluster = AdministeredCluster(World(1), ["n1", "n2"])
-    assert cluster.wait(lambda: all(cluster.agreed(name) for name in ("n1", "n2")) and not idle.busy(cluster), 60 * SECOND)
+    assert cluster.wait(
+        lambda: all(cluster.agreed(name) for name in ("n1", "n2")) and not idle.busy(cluster), 60 * SECOND
+    )
     right = cluster.agreed("n1")
     assert right is not None
 

@@ -33,7 +33,9 @@ def test_the_other_node_has_its_quorum(cluster: AdministeredCluster, change: str
     assert present is not None
     following = changes.arbiter_added(present, "disk", "disk", device("a"))
     if change == "weighed":  # nodes need more votes than their arbiter
-        following = msgspec.structs.replace(following, nodes=tuple(msgspec.structs.replace(each, votes=2) for each in following.nodes))
+        following = msgspec.structs.replace(
+            following, nodes=tuple(msgspec.structs.replace(each, votes=2) for each in following.nodes)
+        )
     cluster.arbiters.build(following.arbiters)
     if change != "added":
         assert cluster.ask_settings("n1", following) is not None and cluster.rests()

@@ -40,7 +40,9 @@ def test_the_one_that_is_switched_off_is_fenced_once(monkeypatch: pytest.MonkeyP
     assert not cluster.unsettled()
 
 
-def test_a_node_that_boots_faster_than_its_power_switch_works_is_not_fenced_again_and_again(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_node_that_boots_faster_than_its_power_switch_works_is_not_fenced_again_and_again(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """A virtual machine has crashed and is there again when the hypervisor carries out the order."""
     cluster = PlannedCluster(1, plan_of(("fencing", ())))
     cluster.configuration = one_service(sorted(cluster.nodes), stonith=True)

@@ -17,7 +17,9 @@ def test_a_lost_node_counts_as_fenced_only_without_fencing(
 ) -> None:
     """Two nodes with a lock service, without watchdogs, and a device that knows neither of them: one is cut off for two minutes."""
     monkeypatch.setitem(RECIPES, "bare", Recipe(name="bare", text="", arbiters=RECIPES["lock"].arbiters))
-    cluster = PlannedCluster(3, SeedPlan(size=2, trouble_ns=0, kinds=("partition",), two_node=False, policy="stop", recipe="bare"))
+    cluster = PlannedCluster(
+        3, SeedPlan(size=2, trouble_ns=0, kinds=("partition",), two_node=False, policy="stop", recipe="bare")
+    )
     made = one_service(sorted(cluster.nodes), stonith=True)
     xml = made.xml.replace(b'name="stonith-enabled" value="true"', f'name="stonith-enabled" value="{value}"'.encode())
     xml = xml.replace(b'name="pcmk_host_list" value="n1 n2"', b'name="pcmk_host_list" value="n8 n9"')

@@ -60,7 +60,9 @@ def test_ordinary_loss_of_large_messages_is_not_reported_as_a_small_mtu() -> Non
         cluster.managers[1].submit(20_000)
         cluster.run(1)
     engine = cluster.nodes[1].engine
-    assert engine is not None and engine.detector.peers[NodeId(2)].links["lan"].mtu.search, "the loss has started searches"
+    assert engine is not None and engine.detector.peers[NodeId(2)].links["lan"].mtu.search, (
+        "the loss has started searches"
+    )
     assert all(code != "small-mtu" for code, _, _ in diagnoses(told))
 
 

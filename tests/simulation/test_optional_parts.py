@@ -20,7 +20,9 @@ from quorate.simulation.life.cluster import cib_of, first_settings
 from quorate.simulation.observers import Observer
 from quorate.simulation.world import Violation, World
 
-ALERT = b'<alerts><alert id="page" path="/bin/true"><recipient id="duty" value="duty"/></alert></alerts></configuration>'
+ALERT = (
+    b'<alerts><alert id="page" path="/bin/true"><recipient id="duty" value="duty"/></alert></alerts></configuration>'
+)
 ENTRIES = [
     ("updates", Updating, "handle"), ("updates", Updating, "banner"), ("usage", StatusPage, "_usage"), ("events", Onsets, "on_event"),
     ("alerts", Alerts, "handle"), ("alerts", Alerts, "report"), ("alerts", Alerts, "result"),
@@ -89,7 +91,14 @@ def test_services_keep_running_and_a_lost_node_is_fenced(part, kind, method, mon
 def test_another_node_raises_the_alert_of_a_node_whose_alerts_are_disabled():
     play = Cluster()
     for number in range(2):
-        play.ask("n1", protocol.AttributeSet, request=f"set-{number}", name="#disabled-parts", value=f"alerts {number}", private=True)
+        play.ask(
+            "n1",
+            protocol.AttributeSet,
+            request=f"set-{number}",
+            name="#disabled-parts",
+            value=f"alerts {number}",
+            private=True,
+        )
     assert play.alerts == [("n2", "n1", "alerts")]
     assert any('"alerts" of n1 is disabled' in banner for banner in play.ask("n3", protocol.StatusQuery).banners)
 
@@ -99,7 +108,10 @@ def test_requests_to_a_disabled_part_are_refused_but_an_update_can_be_abandoned(
     play.cluster.broken_parts |= {"updates", "alerts"}
     monkeypatch.setattr(Updating, "updates", property(fail))
     monkeypatch.setattr(Alerts, "raised", fail)
-    for answer in (play.ask("n1", protocol.UpdateChange, request="a", verb="plan"), play.ask("n1", protocol.AlertRaised)):
+    for answer in (
+        play.ask("n1", protocol.UpdateChange, request="a", verb="plan"),
+        play.ask("n1", protocol.AlertRaised),
+    ):
         assert answer.rc != 0 and "is disabled" in answer.message
     assert play.ask("n1", protocol.UpdateChange, request="b", verb="abandon").rc == 0
 

@@ -18,9 +18,15 @@ from quorate.simulation.engines.views import Views
 from quorate.simulation.world import Violation
 
 PLANTED = (
-    "same-attribute-counts", "last-order-counts", "device-minds-letters", "ban-minds-letters", "unreadable-date-bans",
-    "feigned-fencing-counts", "guests-do-not-count", "failed-probe-condemns",
-)  # fmt: skip
+    "same-attribute-counts",
+    "last-order-counts",
+    "device-minds-letters",
+    "ban-minds-letters",
+    "unreadable-date-bans",
+    "feigned-fencing-counts",
+    "guests-do-not-count",
+    "failed-probe-condemns",
+)
 ACTS = ("booth", "writing-agent", "ban-in-capitals", "unreadable-ban", "feigned-fencing", "late-daemon")
 
 
@@ -70,7 +76,9 @@ def test_a_service_is_not_down_without_a_word_because_its_failure_expires_as_one
     one.crm("resource unmanage one")
     one.cluster.dies(one.cluster.owners("one")[0], "one")
     explained, said = untold.Untold(one.cluster, lambda resource: next(answers)), one._explained("one")
-    answers = iter([json.dumps({"waiting": [], "primitives": []}), said, json.dumps({"waiting": [], "primitives": []}), said])
+    answers = iter(
+        [json.dumps({"waiting": [], "primitives": []}), said, json.dumps({"waiting": [], "primitives": []}), said]
+    )
     explained.watch()
     one.world.run_until(one.world.now + 3 * untold.LONG_NS)
     assert not list(answers)

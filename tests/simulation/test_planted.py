@@ -11,9 +11,16 @@ from quorate.simulation.life.planted import BUGS as LIFE
 from quorate.simulation.mutants import MUTANTS
 from quorate.simulation.storage.planted import BUGS as STORAGE
 
-ALL = {f"{part}:{name}": bug.plant for part, bugs in {
-    "cluster": MUTANTS, "daily": DAILY, "life": LIFE, "storage": STORAGE,
-}.items() for name, bug in bugs.items()}  # fmt: skip
+ALL = {
+    f"{part}:{name}": bug.plant
+    for part, bugs in {
+        "cluster": MUTANTS,
+        "daily": DAILY,
+        "life": LIFE,
+        "storage": STORAGE,
+    }.items()
+    for name, bug in bugs.items()
+}
 
 
 @pytest.mark.parametrize("name", ALL)

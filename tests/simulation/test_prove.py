@@ -30,7 +30,7 @@ STANDBY = pairs("db2", "instance_attributes", standby="on")
 LEVELS = '<fencing-topology><fencing-level id="l" target="db1" index="1" devices="{}"/></fencing-topology>'
 PING = (
     '<primitive id="ping" class="ocf" provider="pacemaker" type="ping"><operations><op id="p" name="monitor" interval="10s"/></operations>'
-    f'{pairs("ping", "instance_attributes", host_list="10.0.0.254")}</primitive>'
+    f"{pairs('ping', 'instance_attributes', host_list='10.0.0.254')}</primitive>"
 )
 REACHABLE = (
     '<rsc_location id="gateway" rsc="web"><rule id="r" score="-INFINITY">'
@@ -45,7 +45,12 @@ def location(resource: str, node: str, score: str = "-INFINITY") -> str:
 ONE_SWITCH = msgspec.structs.replace(
     settings(3),
     links=tuple(
-        UdpLink(name=f"net{net}", port=5405 + net, number=net, addresses={f"db{i}": f"10.0.0.{i + 10 * net}" for i in (1, 2, 3)})
+        UdpLink(
+            name=f"net{net}",
+            port=5405 + net,
+            number=net,
+            addresses={f"db{i}": f"10.0.0.{i + 10 * net}" for i in (1, 2, 3)},
+        )
         for net in (0, 1)
     ),
 )
@@ -57,122 +62,201 @@ def played(inputs: Inputs, *texts: str) -> Proof:
 
 MISTAKES = {
     "two nodes that shoot each other, and no delay": (
-        given(cib(devices(), WEB, priority_fencing_delay="0")), "every heartbeat link fails", Word.ALL_DOWN,
+        given(cib(devices(), WEB, priority_fencing_delay="0")),
+        "every heartbeat link fails",
+        Word.ALL_DOWN,
         ("crm configure property priority-fencing-delay=10s",),
     ),
     "a fence device that its own target alone may run": (
-        given(cib(devices(), WEB, constraints=location("fence-db1", "db2"))), "db1 loses power", Word.STAYS_DOWN,
+        given(cib(devices(), WEB, constraints=location("fence-db1", "db2"))),
+        "db1 loses power",
+        Word.STAYS_DOWN,
         ("crm configure delete fence-db1-db2",),
     ),
     "a stop that needs longer than it may": (
-        given(cib(devices(), service("web", stop="20s"), status=took("db1", "web", stop=40_000))), "db1 is put into standby", Word.OUTAGE,
+        given(cib(devices(), service("web", stop="20s"), status=took("db1", "web", stop=40_000))),
+        "db1 is put into standby",
+        Word.OUTAGE,
         ("crm configure set web.stop.timeout 60s",),
     ),
     "arbiters behind the switch of the only link": (
-        given(cib(devices(), WEB), settings(two_node=False, links=1, more=LOCK + GATE)), "net0 (with office gate) fails", Word.ALL_DOWN,
+        given(cib(devices(), WEB), settings(two_node=False, links=1, more=LOCK + GATE)),
+        "net0 (with office gate) fails",
+        Word.ALL_DOWN,
         ("put office (10.0.0.9) and gate (10.0.0.254) behind another switch, in a network without heartbeats",),
     ),
     "a host list without a node": (
-        given(cib(device("power", "fence_apc", pcmk_host_list="db1"), WEB)), "db2 loses power", Word.STAYS_DOWN,
+        given(cib(device("power", "fence_apc", pcmk_host_list="db1"), WEB)),
+        "db2 loses power",
+        Word.STAYS_DOWN,
         ("crm resource param power set pcmk_host_list 'db1 db2'",),
     ),
     "a controller of one machine that is used for all": (
-        given(cib(device("fence-db1", ip="10.9.0.1"), device("fence-db2", ip="10.9.0.2"), WEB)), "db2 loses power", Word.ALL_DOWN,
+        given(cib(device("fence-db1", ip="10.9.0.1"), device("fence-db2", ip="10.9.0.2"), WEB)),
+        "db2 loses power",
+        Word.ALL_DOWN,
         ("crm resource param fence-db1 set pcmk_host_list db1", "crm resource param fence-db2 set pcmk_host_list db2"),
     ),
     "a location that forbids the only other node": (
-        given(cib(devices(), WEB, constraints=location("web", "db2"))), "db1 loses power", Word.STAYS_DOWN,
+        given(cib(devices(), WEB, constraints=location("web", "db2"))),
+        "db1 loses power",
+        Word.STAYS_DOWN,
         ("crm configure delete web-db2  # ask first why it was set",),
     ),
     "one failure is too many, and one node is left": (
-        given(cib(devices(), service("web", migration_threshold="1"))), "db2 loses power, then web dies", Word.STAYS_DOWN,
+        given(cib(devices(), service("web", migration_threshold="1"))),
+        "db2 loses power, then web dies",
+        Word.STAYS_DOWN,
         ("crm resource meta web set failure-timeout 60s",),
     ),
     "services that must be apart, and one node": (
-        given(cib(devices(), WEB, service("app"), constraints='<rsc_colocation id="no" rsc="app" with-rsc="web" score="-INFINITY"/>')),
-        "db1 loses power", Word.STAYS_DOWN, ("crm configure delete no", "crm configure colocation no -1000: app web"),
+        given(
+            cib(
+                devices(),
+                WEB,
+                service("app"),
+                constraints='<rsc_colocation id="no" rsc="app" with-rsc="web" score="-INFINITY"/>',
+            )
+        ),
+        "db1 loses power",
+        Word.STAYS_DOWN,
+        ("crm configure delete no", "crm configure colocation no -1000: app web"),
     ),
     "an asymmetric cluster in which one node is allowed": (
-        given(cib(devices(), WEB, constraints=location("web", "db1", "100"), symmetric_cluster="false")), "db1 loses power",
-        Word.STAYS_DOWN, ("crm configure location web-on-db2 web 0: db2",),
+        given(cib(devices(), WEB, constraints=location("web", "db1", "100"), symmetric_cluster="false")),
+        "db1 loses power",
+        Word.STAYS_DOWN,
+        ("crm configure location web-on-db2 web 0: db2",),
     ),
     "no monitor": (
-        given(cib(devices(), service("web", monitor=""))), "web dies", Word.STAYS_DOWN, ("crm configure monitor web 10s:30s",),
+        given(cib(devices(), service("web", monitor=""))),
+        "web dies",
+        Word.STAYS_DOWN,
+        ("crm configure monitor web 10s:30s",),
     ),
     "a service that does not wait for fencing": (
-        given(cib(devices(), service("web", requires="nothing"))), "db1 hangs", Word.UNSAFE, ("crm resource meta web delete requires",),
+        given(cib(devices(), service("web", requires="nothing"))),
+        "db1 hangs",
+        Word.UNSAFE,
+        ("crm resource meta web delete requires",),
     ),
     "a ticket that nobody has granted": (
-        given(cib(devices(), WEB, constraints='<rsc_ticket id="t" rsc="web" ticket="site"/>')), NO_FAULT, Word.STAYS_DOWN,
+        given(cib(devices(), WEB, constraints='<rsc_ticket id="t" rsc="web" ticket="site"/>')),
+        NO_FAULT,
+        Word.STAYS_DOWN,
         ("crm site ticket grant site  # only if no other site has it",),
     ),
     "a policy by which both sides go on": (
-        given(cib(devices(3), WEB, count=3, no_quorum_policy="ignore"), settings(3)), "db1 and db3 do not hear each other", Word.ALL_DOWN,
+        given(cib(devices(3), WEB, count=3, no_quorum_policy="ignore"), settings(3)),
+        "db1 and db3 do not hear each other",
+        Word.ALL_DOWN,
         ("crm configure property no-quorum-policy=stop",),
     ),
     "a clone that waits for all instances of another one": (
-        given(cib(
-            devices(), clone("disks", service("disk")), clone("apps", service("app")),
-            constraints='<rsc_order id="o" first="disks" then="apps"/>',
-        )), "disk dies", Word.OUTAGE, ("crm resource meta apps set interleave true",),
+        given(
+            cib(
+                devices(),
+                clone("disks", service("disk")),
+                clone("apps", service("app")),
+                constraints='<rsc_order id="o" first="disks" then="apps"/>',
+            )
+        ),
+        "disk dies",
+        Word.OUTAGE,
+        ("crm resource meta apps set interleave true",),
     ),
     "too little room on the node that is left": (
-        given(cib(
-            devices(), *(service(name, more=pairs(name, "utilization", memory="3")) for name in ("web", "app")),
-            nodes={name: pairs(name, "utilization", memory="4") for name in ("db1", "db2")}, placement_strategy="balanced",
-        )), "db1 loses power", Word.STAYS_DOWN, ("crm node utilization db2 set memory 6",),
+        given(
+            cib(
+                devices(),
+                *(service(name, more=pairs(name, "utilization", memory="3")) for name in ("web", "app")),
+                nodes={name: pairs(name, "utilization", memory="4") for name in ("db1", "db2")},
+                placement_strategy="balanced",
+            )
+        ),
+        "db1 loses power",
+        Word.STAYS_DOWN,
+        ("crm node utilization db2 set memory 6",),
     ),
     "a device that may not take as long as it needs": (
-        given(cib(devices(), WEB, stonith_timeout="2s")), "db1 loses power", Word.STAYS_DOWN,
+        given(cib(devices(), WEB, stonith_timeout="2s")),
+        "db1 loses power",
+        Word.STAYS_DOWN,
         ("crm configure property stonith-timeout=60s",),
     ),
     "a fencing level with a device that is not there": (
-        given(cib(device("power", "fence_apc", pcmk_host_list="db1 db2"), WEB, levels=LEVELS.format("other"))), "db1 hangs", Word.AT_RISK,
+        given(cib(device("power", "fence_apc", pcmk_host_list="db1 db2"), WEB, levels=LEVELS.format("other"))),
+        "db1 hangs",
+        Word.AT_RISK,
         ("crm configure delete fencing_topology",),
     ),
     "a failure on the other node that nobody has cleaned up": (
-        given(cib(devices(), WEB, status=failed("db2", "web"))), "db1 loses power", Word.STAYS_DOWN,
+        given(cib(devices(), WEB, status=failed("db2", "web"))),
+        "db1 loses power",
+        Word.STAYS_DOWN,
         ("crm resource cleanup web  # first find out why it failed",),
     ),
     "no monitor of the promoted instance": (
-        given(cib(devices(), clone("dbs", service("db"), promotable="true"))), "db dies", Word.STAYS_DOWN,
+        given(cib(devices(), clone("dbs", service("db"), promotable="true"))),
+        "db dies",
+        Word.STAYS_DOWN,
         ("crm configure monitor db:Promoted 11s:30s",),
     ),
     "a failure that waits for a person": (
-        given(cib(devices(), WEB.replace('name="monitor"', 'name="monitor" on-fail="block"'))), "web dies", Word.STAYS_DOWN,
+        given(cib(devices(), WEB.replace('name="monitor"', 'name="monitor" on-fail="block"'))),
+        "web dies",
+        Word.STAYS_DOWN,
         ("crm configure set web.monitor.10s.on-fail restart",),
     ),
     "a failed service takes its node along": (
-        given(cib(devices(), WEB.replace('name="monitor"', 'name="monitor" on-fail="fence"'))), "web dies", Word.OUTAGE,
+        given(cib(devices(), WEB.replace('name="monitor"', 'name="monitor" on-fail="fence"'))),
+        "web dies",
+        Word.OUTAGE,
         ("crm configure set web.monitor.10s.on-fail restart",),
     ),
     "all services depend on one gateway": (
-        given(cib(devices(), WEB, clone("pings", PING), constraints=REACHABLE)), "10.0.0.254 does not answer", Word.STAYS_DOWN,
+        given(cib(devices(), WEB, clone("pings", PING), constraints=REACHABLE)),
+        "10.0.0.254 does not answer",
+        Word.STAYS_DOWN,
         ("crm configure delete gateway  # ask first why it was set",),
     ),
     "three nodes and one link": (
-        given(cib(devices(3), WEB, count=3), settings(3, links=1)), "net0 fails", Word.ALL_DOWN,
+        given(cib(devices(3), WEB, count=3), settings(3, links=1)),
+        "net0 fails",
+        Word.ALL_DOWN,
         ("quorate link add net1 db1=ADDRESS db2=ADDRESS db3=ADDRESS",),
     ),
     "two links over one switch": (
-        given(cib(devices(3), WEB, count=3), ONE_SWITCH), "net0 and net1 fail", Word.ALL_DOWN,
+        given(cib(devices(3), WEB, count=3), ONE_SWITCH),
+        "net0 and net1 fail",
+        Word.ALL_DOWN,
         ("put the link net1 on another switch, in a network of its own",),
     ),
     "each device is kept from the only other node": (
-        given(cib(devices(), WEB, constraints=location("fence-db2", "db1"))), "db2 hangs", Word.AT_RISK,
+        given(cib(devices(), WEB, constraints=location("fence-db2", "db1"))),
+        "db2 hangs",
+        Word.AT_RISK,
         ("crm configure delete fence-db2-db1",),
     ),
     "two nodes of which neither has quorum alone": (
-        given(cib(devices(), WEB), settings(two_node=False)), "db1 loses power", Word.ALL_DOWN, ("quorate set two_node=true",),
+        given(cib(devices(), WEB), settings(two_node=False)),
+        "db1 loses power",
+        Word.ALL_DOWN,
+        ("quorate set two_node=true",),
     ),
     "services that move home": (
-        given(cib(devices(), service("web", resource_stickiness="0"), constraints=location("web", "db1", "50"))), "db1 hangs",
-        Word.OUTAGE, ("crm resource meta web set resource-stickiness 1000",),
+        given(cib(devices(), service("web", resource_stickiness="0"), constraints=location("web", "db1", "50"))),
+        "db1 hangs",
+        Word.OUTAGE,
+        ("crm resource meta web set resource-stickiness 1000",),
     ),
     "a node that was left in standby": (
-        given(cib(devices(), WEB, nodes={"db2": STANDBY})), "db1 loses power", Word.STAYS_DOWN, ("crm node online db2",),
+        given(cib(devices(), WEB, nodes={"db2": STANDBY})),
+        "db1 loses power",
+        Word.STAYS_DOWN,
+        ("crm node online db2",),
     ),
-}  # fmt: skip
+}
 
 
 @pytest.mark.parametrize("name", MISTAKES)
@@ -190,17 +274,22 @@ TOGETHER = '<rsc_colocation id="together" rsc="web" with-rsc="data" score="INFIN
 SAFEGUARDS = {
     "two power supplies, and the device of one is spelled wrong": given(
         cib(
-            *(device(name, "fence_apc", pcmk_host_list="db1 db2") for name in ("left", "right")), WEB, levels=LEVELS.format("left,rihgt"),
+            *(device(name, "fence_apc", pcmk_host_list="db1 db2") for name in ("left", "right")),
+            WEB,
+            levels=LEVELS.format("left,rihgt"),
         )
     ),
     "a service that needs another one, which is kept from a node": given(
         cib(
-            devices(3), service("data"), WEB, count=3,
+            devices(3),
+            service("data"),
+            WEB,
+            count=3,
             constraints=TOGETHER + location("data", "db3") + location("web", "db2") + location("data", "db1", "100"),
         ),
         settings(3),
     ),
-}  # fmt: skip
+}
 
 
 @pytest.mark.parametrize("name", SAFEGUARDS)
@@ -234,7 +323,9 @@ def test_nothing_runs_that_a_strangers_configuration_names(tmp_path: Path) -> No
 
 
 def test_a_start_that_takes_minutes_is_waited_for() -> None:
-    slow = service("db", more="").replace("</operations>", '<op id="db-b" name="start" interval="0" timeout="900s"/></operations>')
+    slow = service("db", more="").replace(
+        "</operations>", '<op id="db-b" name="start" interval="0" timeout="900s"/></operations>'
+    )
     proof = played(given(cib(devices(), slow, status=took("db1", "db", start=400_000))), "db1 loses power")
     assert [(each.text, each.word) for each in proof.verdicts] == [("db1 loses power", Word.OUTAGE)]
     assert proof.verdicts[0].seconds > 400
@@ -275,7 +366,13 @@ def test_switched_off_fencing_lets_a_service_run_twice() -> None:
 
 
 def test_a_sound_cluster_survives_or_takes_over() -> None:
-    texts = ("db1 loses power", "db1 hangs", "every heartbeat link fails", "db2 does not hear db1", "web dies, its stop fails")
+    texts = (
+        "db1 loses power",
+        "db1 hangs",
+        "every heartbeat link fails",
+        "db2 does not hear db1",
+        "web dies, its stop fails",
+    )
     texts = (*texts, "db1 is cut from every network", "db2 is cut from every network")
     proof = played(given(cib(devices(), WEB)), *texts)
     assert {each.text: each.word for each in proof.verdicts} == {

@@ -116,13 +116,23 @@ def test_rules_with_dates_are_those_of_today(operation: str, word: str, tmp_path
     [
         (b"no xml", (), "cib.xml: "),
         (cib(devices()), (), "has no services that can be played, so there is nothing to prove"),
-        (SOUND.serialize().replace(b'uname="db', b'uname="web'), (), "is of another cluster: it has the nodes web1, web2"),
-        (SOUND.serialize().replace(b'uname="db', b'uname="\xc2\x9b2J'), (), "it has the nodes \\x9b2J1"),  # it would clear the screen
+        (
+            SOUND.serialize().replace(b'uname="db', b'uname="web'),
+            (),
+            "is of another cluster: it has the nodes web1, web2",
+        ),
+        (
+            SOUND.serialize().replace(b'uname="db', b'uname="\xc2\x9b2J'),
+            (),
+            "it has the nodes \\x9b2J1",
+        ),  # it would clear the screen
         (SOUND, ("--show", "c99"), "there is no fault 'c99' here"),
         (SOUND, ("--against", "/nowhere"), "/nowhere: No such file or directory"),
     ],
 )
-def test_bad_input_has_one_message(configuration: Cib | bytes, options: tuple[str, ...], said: str, tmp_path: Path) -> None:
+def test_bad_input_has_one_message(
+    configuration: Cib | bytes, options: tuple[str, ...], said: str, tmp_path: Path
+) -> None:
     done = prove(tmp_path, configuration, *options)
     assert done.return_value == 3
     (line,) = done.output.splitlines()

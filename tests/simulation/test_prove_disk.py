@@ -34,5 +34,10 @@ def test_a_lost_node_is_waited_for_until_its_watchdog_has_struck() -> None:
 
 def test_without_a_watchdog_the_silence_of_a_lost_node_proves_nothing() -> None:
     texts = ("db1 loses power", "db2 loses power")
-    proof = prove(settings(more=DISK, two_node=False), cib(EVICT, service("web")), chosen=lambda fault: fault.text in texts, seeds=1)
+    proof = prove(
+        settings(more=DISK, two_node=False),
+        cib(EVICT, service("web")),
+        chosen=lambda fault: fault.text in texts,
+        seeds=1,
+    )
     assert {each.word for each in proof.verdicts} == {Word.STAYS_DOWN, Word.AT_RISK}

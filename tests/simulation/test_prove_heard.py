@@ -11,10 +11,13 @@ from quorate.model.words import in_words
 from .proved import cib, devices, given, service
 
 
-@pytest.mark.parametrize(("agent", "most", "told"), [
-    ("nginx", 10, "web"),
-    ("Dummy", 70, "web; its monitor looks every 60 s"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("agent", "most", "told"),
+    [
+        ("nginx", 10, "web"),
+        ("Dummy", 70, "web; its monitor looks every 60 s"),
+    ],
+)
 def test_how_long_a_dead_service_is_away(agent: str, most: int, told: str) -> None:
     inputs = given(cib(devices(), service("web", monitor="60s", agent=agent)))
     proof = prove(inputs.settings, inputs.cib, jobs=1, seeds=1, chosen=lambda fault: fault.text == "web dies")

@@ -41,7 +41,9 @@ def test_a_node_that_hangs_is_reset_by_its_watchdog() -> None:
 
 def test_a_watchdog_is_proposed_where_the_bmc_loses_power_with_its_node() -> None:
     inputs = given(cib(devices(3), service("web"), count=3, constraints=ON_DB1), settings(3))
-    proof = prove(inputs.settings, inputs.cib, chosen=lambda fault: fault.text == "db1 and fence-db1 lose power", seeds=1)
+    proof = prove(
+        inputs.settings, inputs.cib, chosen=lambda fault: fault.text == "db1 and fence-db1 lose power", seeds=1
+    )
     (verdict,) = proof.verdicts
     assert verdict.word is Word.STAYS_DOWN
     assert "[watchdog]" in remedies(inputs, proof)[verdict.id].lines[0]

@@ -40,9 +40,6 @@ def remedy(inputs: Inputs, proof: Proof, text: str) -> tuple[str, ...]:
     return found.lines if found is not None else ()
 
 
-# ---- fencing that does not work -------------------------------------------------------------------------------------------
-
-
 @pytest.mark.parametrize("agent", ["external/sbd", "fence_sbd"])
 def test_letters_that_nobody_reads_fence_nobody_and_the_disk_can_be_used_otherwise(agent: str) -> None:
     inputs = given(cib(device("sbd", agent), WEB))
@@ -90,14 +87,20 @@ def test_a_device_that_cannot_work_is_named_first_and_fences_nobody(name: str) -
 def test_a_device_whose_package_is_elsewhere_or_that_runs_somewhere_is_believed() -> None:
     for configuration in (
         cib(device("power", "fence_apc", pcmk_host_list=BOTH), WEB),
-        cib(device("power", "fence_apc", pcmk_host_list=BOTH), WEB, status=failed_start("db1") + '<node_state uname="db2" crmd="online"/>'),
+        cib(
+            device("power", "fence_apc", pcmk_host_list=BOTH),
+            WEB,
+            status=failed_start("db1") + '<node_state uname="db2" crmd="online"/>',
+        ),
     ):
         assert read(settings(), configuration, "cib.xml").powerless == ()
 
 
 def own(*nodes: str) -> str:
     """Constraints that keep each device from one node, as many people say whose it is."""
-    return "".join(f'<rsc_location id="l{i}" rsc="bmc{i}" node="{node}" score="-INFINITY"/>' for i, node in enumerate(nodes))
+    return "".join(
+        f'<rsc_location id="l{i}" rsc="bmc{i}" node="{node}" score="-INFINITY"/>' for i, node in enumerate(nodes)
+    )
 
 
 @pytest.mark.parametrize("banned", [True, False])
@@ -118,9 +121,6 @@ def test_a_service_that_is_bound_to_a_fence_device_goes_down_with_it() -> None:
     proof = played(inputs, "fence-db1 fails")
     assert only(proof, "fence-db1 fails").word is Word.STAYS_DOWN
     assert remedy(inputs, proof, "fence-db1 fails") == ("crm configure delete c",)
-
-
-# ---- services -------------------------------------------------------------------------------------------------------------
 
 
 def replicated(agent: str) -> Cib:
@@ -146,7 +146,9 @@ def test_services_without_a_monitor_are_one_line_with_all_commands() -> None:
     proof = prove(inputs.settings, inputs.cib, chosen=lambda fault: fault.service in names and fault.count == 1)
     told = [line for line in lines(inputs, proof, remedies(inputs, proof)) if line.startswith("STAYS DOWN")]
     assert len(told) == 1 and "a b c: no monitor, so nobody notices (and 14 more faults)" in told[0]
-    assert {each.lines for each in remedies(inputs, proof).values()} == {tuple(f"crm configure monitor {name} 10s:30s" for name in names)}
+    assert {each.lines for each in remedies(inputs, proof).values()} == {
+        tuple(f"crm configure monitor {name} 10s:30s" for name in names)
+    }
 
 
 def test_a_promoted_instance_without_a_monitor_of_its_own_is_told_as_such() -> None:
@@ -172,9 +174,6 @@ def test_two_databases_that_may_not_be_promoted_on_one_node() -> None:
     assert remedy(inputs, proof, "db1 loses power") == ("crm configure delete apart", wish)
 
 
-# ---- what keeps services from running at all --------------------------------------------------------------------------------
-
-
 def test_a_cluster_in_maintenance_is_played_as_it_is_afterwards() -> None:
     inputs = read(settings(), cib(devices(), WEB, maintenance_mode="true"), "cib.xml")
     proof, text = lost(inputs)
@@ -186,7 +185,9 @@ def test_of_two_reasons_both_are_told_and_the_first_has_its_remedy() -> None:
     """No fencing, and a location that waits for an attribute which nothing sets."""
     rule = '<rule id="r" score="-INFINITY"><expression id="e" attribute="pingd" operation="not_defined"/></rule>'
     location = f'<rsc_location id="gateway" rsc="web">{rule}</rsc_location>'
-    inputs = given(cib(WEB, service("app"), constraints=location, stonith_enabled="false", two_nodes_without_defence="refused"))
+    inputs = given(
+        cib(WEB, service("app"), constraints=location, stonith_enabled="false", two_nodes_without_defence="refused")
+    )
     proof = played(inputs)
     told = in_words(remark(only(proof, NO_FAULT), proof))
     assert "without fencing" in told and "pingd is not set" in told

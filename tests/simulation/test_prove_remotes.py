@@ -25,8 +25,14 @@ def power(hosts: str) -> str:
 
 
 def test_a_remote_node_fails() -> None:
-    lost = {"web3 loses power": False, "web3 hangs": True, "web3 is cut from every network": False}  # whether its reboot helps
-    proof = proved(cib(power("db1 db2 web3"), FAR, service("site"), constraints=HOME), *lost, "quorate remote on web3 is killed")
+    lost = {
+        "web3 loses power": False,
+        "web3 hangs": True,
+        "web3 is cut from every network": False,
+    }  # whether its reboot helps
+    proof = proved(
+        cib(power("db1 db2 web3"), FAR, service("site"), constraints=HOME), *lost, "quorate remote on web3 is killed"
+    )
     assert proof.services == ("site",)
     for text, returns in lost.items():
         found = proof.find(text)
@@ -40,7 +46,9 @@ def test_a_remote_node_that_nothing_can_fence() -> None:
     proof = proved(configuration, "web3 loses power")
     (lost,) = proof.verdicts
     assert lost.word is Word.STAYS_DOWN and "web3" in lost.worst.unfenced
-    assert remedies(given(configuration), proof)[lost.id].lines == ("crm resource param power set pcmk_host_list 'db1 db2 web3'",)
+    assert remedies(given(configuration), proof)[lost.id].lines == (
+        "crm resource param power set pcmk_host_list 'db1 db2 web3'",
+    )
 
 
 def test_the_node_that_runs_a_guest_fails() -> None:
@@ -48,6 +56,10 @@ def test_the_node_that_runs_a_guest_fails() -> None:
     configuration = cib(power("db1 db2"), service("vm", remote_node="inside"), service("app"), constraints=inside)
     proof = proved(configuration, "db1 loses power", "db2 loses power", "inside hangs")
     struck = next(each for each in proof.verdicts if "vm" in each.services and each.text != "inside hangs")
-    assert struck.word is Word.OUTAGE and set(struck.services) == {"vm", "app"} and struck.worst.where["app"] == ("inside",)
+    assert (
+        struck.word is Word.OUTAGE
+        and set(struck.services) == {"vm", "app"}
+        and struck.worst.where["app"] == ("inside",)
+    )
     hung = proof.find("inside hangs")
     assert hung is not None and hung.word is Word.OUTAGE and not hung.worst.fenced

@@ -49,14 +49,19 @@ def nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
 
 def _recorded(directory: Path) -> Path:
     tapes = Tapes(every=150)
-    cluster = PlannedCluster(3, SeedPlan(size=3, trouble_ns=0, kinds=(), two_node=False, policy="stop"), make_manager=tapes.make)
+    cluster = PlannedCluster(
+        3, SeedPlan(size=3, trouble_ns=0, kinds=(), two_node=False, policy="stop"), make_manager=tapes.make
+    )
     cluster.form()
 
     def sets(number: int, password: str) -> None:
         pair = f'<nvpair id="power-passwd" name="passwd" value="{password}"/>'
         xml = f'<primitive id="power"><instance_attributes id="power-params">{pair}</instance_attributes></primitive>'
         cluster.nodes["n2"].ask(
-            1, protocol.CibChange(serial=900 + number, request=f"r{number}", kind="modify", section="resources", xml=xml.encode())
+            1,
+            protocol.CibChange(
+                serial=900 + number, request=f"r{number}", kind="modify", section="resources", xml=xml.encode()
+            ),
         )
         cluster.world.run_until(cluster.world.now + 5 * SECOND)
 
@@ -122,15 +127,21 @@ def test_no_secret_leaves_the_node_and_the_replay_is_exact(nodes: Path, tmp_path
 def test_a_secret_inside_a_node_attribute_stays_on_the_node(tmp_path: Path):
     """Some checkpoints are taken after the attributes were set, so the values are in the state as well as in the events."""
     tapes = Tapes(every=60)
-    cluster = PlannedCluster(2, SeedPlan(size=2, trouble_ns=0, kinds=(), two_node=True, policy="stop"), make_manager=tapes.make)
+    cluster = PlannedCluster(
+        2, SeedPlan(size=2, trouble_ns=0, kinds=(), two_node=True, policy="stop"), make_manager=tapes.make
+    )
     cluster.form()
     values = ("https://anna:tiger@example.org/?sig=tiger", "user=anna password=tiger")
     for number, (value, is_private) in enumerate(itertools.product(values, (False, True))):
-        request = protocol.AttributeSet(serial=900 + number, request=f"r{number}", name=f"a{number}", value=value, private=is_private)
+        request = protocol.AttributeSet(
+            serial=900 + number, request=f"r{number}", name=f"a{number}", value=value, private=is_private
+        )
         cluster.nodes["n2"].ask(1, request)
     for number in range(15):
         cluster.world.run_until(cluster.world.now + SECOND)
-        cluster.nodes["n1"].ask(1, protocol.AttributeSet(serial=number, request=f"more{number}", name="count", value=str(number)))
+        cluster.nodes["n1"].ask(
+            1, protocol.AttributeSet(serial=number, request=f"more{number}", name="count", value=str(number))
+        )
     tapes.write(tmp_path / "nodes")
     assert b"tiger" in opened(max((tmp_path / "nodes/n1/recording").iterdir()).read_bytes())[0].checkpoint
     for node in ("n1", "n2"):
@@ -174,7 +185,9 @@ def test_a_patch_that_changes_a_url_has_no_password(changed: str):
 def test_the_program_of_an_arbiter_may_get_a_password(password: str, tmp_path: Path):
     more = f'[[arbiters]]\nname = "a"\nkind = "command"\n[arbiters.options]\ncommand = "/check --password {password} --host h"\n'
     agreed = Agreed.of(settings(more=more))
-    manager = Manager(ManagerConfiguration(cluster="proved", node="db1", nodes=(("db1", 1, 1), ("db2", 2, 1)), file=agreed))
+    manager = Manager(
+        ManagerConfiguration(cluster="proved", node="db1", nodes=(("db1", 1, 1), ("db2", 2, 1)), file=agreed)
+    )
     recorder = Recorder(manager, tmp_path / "recording", lambda *told: None)
     event = ev.FileRead(file=agreed)
     recorder.heard(1, event, manager.handle(event, 1))
@@ -201,7 +214,9 @@ def test_a_report_of_a_node_has_them(nodes: Path, tmp_path: Path, monkeypatch: p
     monkeypatch.setattr(material, "RECORDINGS_SECONDS", 1_000.0)
     config = tmp_path / "quorate.toml"
     config.write_text(f'node = "n2"\nstate_dir = "{nodes / "n2"}"\nrun_dir = "{tmp_path}"\n')
-    found = material.collect(str(config), courier.Collect(since=0, until=FOR_EVER, parts=("recording/", "masked")), cli.execute)
+    found = material.collect(
+        str(config), courier.Collect(since=0, until=FOR_EVER, parts=("recording/", "masked")), cli.execute
+    )
     kept = {name: data for name, data in found.items() if name.startswith("recording/")}
     assert len(kept) == len(list((nodes / "n2" / "recording").iterdir()))
     assert not any(secret in unpacked(data) for data in kept.values() for secret in SECRETS)

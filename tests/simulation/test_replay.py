@@ -36,7 +36,9 @@ AHEAD_S = 100  # n3's clock
 def report(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
     """Of three nodes; n1 loses its power in second 30."""
     tapes = Tapes(every=10_000)
-    cluster = PlannedCluster(3, SeedPlan(size=3, trouble_ns=0, kinds=(), two_node=False, policy="stop"), make_manager=tapes.make)
+    cluster = PlannedCluster(
+        3, SeedPlan(size=3, trouble_ns=0, kinds=(), two_node=False, policy="stop"), make_manager=tapes.make
+    )
     cluster.form()
     cluster.world.run_until(LOST_S * SECOND)
     cluster.nodes["n1"].unplugged = True
@@ -78,10 +80,21 @@ def test_any_command_that_looks_can_be_asked(report: Path):
 
 
 QUESTIONS = (
-    "crm_mon -1", "crm_mon --output-as=xml", "crm_node -l", "crm_node -q", "crm_node -p", "crm_resource --list", "crm_resource --why",
-    "cibadmin -Q", "crm_attribute -G -n stonith-enabled", "crm_attribute -G -l reboot -n x", "crm_failcount -G", "crm_verify -L",
-    "corosync-quorumtool -s", "corosync-cfgtool -s",
-)  # fmt: skip
+    "crm_mon -1",
+    "crm_mon --output-as=xml",
+    "crm_node -l",
+    "crm_node -q",
+    "crm_node -p",
+    "crm_resource --list",
+    "crm_resource --why",
+    "cibadmin -Q",
+    "crm_attribute -G -n stonith-enabled",
+    "crm_attribute -G -l reboot -n x",
+    "crm_failcount -G",
+    "crm_verify -L",
+    "corosync-quorumtool -s",
+    "corosync-cfgtool -s",
+)
 
 
 def test_questions_are_answered_in_every_situation(report: Path):
@@ -92,14 +105,19 @@ def test_questions_are_answered_in_every_situation(report: Path):
         if player.manager.situation not in situations[-1:]:
             situations.append(player.manager.situation)
             for question in QUESTIONS:
-                assert "looked at, not changed" not in command.run_command(player, question.split())[1], (question, player.events)
+                assert "looked at, not changed" not in command.run_command(player, question.split())[1], (
+                    question,
+                    player.events,
+                )
     assert (True, False) in pairwise(situation.synced for situation in situations)
     assert (player.problem, player.differing) == ("", 0)
 
 
 def test_a_moment_during_a_membership_change_is_shown_as_such(report: Path, tmp_path: Path):
     player = Player(find(report).films["n2"][0])
-    events = next(player.events for _ in player.steps() if player.now > LOST_S * SECOND and not player.manager.situation.synced)
+    events = next(
+        player.events for _ in player.steps() if player.now > LOST_S * SECOND and not player.manager.situation.synced
+    )
     path = copied(report, tmp_path, "n2")
     opening, frames = opened(path.read_bytes())
     recorded = [event for frame in frames for event in moments.decode(frame)]
@@ -112,7 +130,8 @@ def test_a_moment_during_a_membership_change_is_shown_as_such(report: Path, tmp_
 
 
 @pytest.mark.parametrize(
-    "words", ["crm_resource --force-start -r x", "crm_resource --force-st -r x", "rm -rf x", "stonith_admin -F n1", "", "'"]
+    "words",
+    ["crm_resource --force-start -r x", "crm_resource --force-st -r x", "rm -rf x", "stonith_admin -F n1", "", "'"],
 )
 def test_nothing_is_done_by_a_replay(report: Path, words: str):
     with pytest.raises(CommandFailed):
@@ -147,7 +166,9 @@ def test_a_truncated_recording_is_played_up_to_its_end(report: Path, tmp_path: P
 def changed(path: Path, **fields: object) -> None:
     opening, frames = opened(path.read_bytes())
     again = Frames()
-    path.write_bytes(again.begin(msgspec.structs.replace(opening, **fields)) + b"".join(again.frame(each) for each in frames))
+    path.write_bytes(
+        again.begin(msgspec.structs.replace(opening, **fields)) + b"".join(again.frame(each) for each in frames)
+    )
 
 
 def test_another_release_is_named_first(report: Path, tmp_path: Path):

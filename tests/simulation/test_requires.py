@@ -55,7 +55,11 @@ def test_it_fails_over_while_the_lost_node_is_not_fenced(written_in: str, requir
     }[written_in]
     top = "top" if written_in in ("group", "clone") else "light"
     by_default = written_in == "rsc_defaults"
-    day = formed(Piece(id=top, xml=xml, constraints=home(top)), DATA if by_default else DEFAULT, defaults=requires if by_default else "")
+    day = formed(
+        Piece(id=top, xml=xml, constraints=home(top)),
+        DATA if by_default else DEFAULT,
+        defaults=requires if by_default else "",
+    )
     assert day.cluster.owners("light") == day.cluster.owners("data") == ["n3"]
     lose_unfenced(day, "n3")
     assert len(day.cluster.owners("light")) == 1
@@ -77,10 +81,12 @@ def test_it_is_promoted_while_the_lost_node_is_not_fenced() -> None:
 
 
 def test_only_what_requires_nothing_starts_without_quorum() -> None:
-    day = formed(*(
-        Piece(id=name, xml=primitive(name, "Service", meta={"requires": name}), constraints=home(name, "n1"))
-        for name in ("nothing", "quorum")
-    ))  # fmt: skip
+    day = formed(
+        *(
+            Piece(id=name, xml=primitive(name, "Service", meta={"requires": name}), constraints=home(name, "n1"))
+            for name in ("nothing", "quorum")
+        )
+    )
     lose_unfenced(day, "n2", "n3")
     day.cluster.dies("n1", "nothing")
     day.world.run_until(day.world.now + 15 * SECOND)

@@ -62,7 +62,9 @@ def test_a_mutant_is_caught_by_a_seed_that_passes_without_it(name: str) -> None:
     outcome = hunt(name, range(1, 61), SIZES, 1)
     assert outcome is not None, f"{name} escaped: {mutant.text}"
     assert outcome.violation.partition(":")[0] == CAUGHT_AS[name]
-    unchanged = run_seed(outcome.seed, SIZES, mutant.kinds, engine="views", recipes=mutant.recipes, is_self_fencing=True)
+    unchanged = run_seed(
+        outcome.seed, SIZES, mutant.kinds, engine="views", recipes=mutant.recipes, is_self_fencing=True
+    )
     assert (unchanged.plan, unchanged.violation) == (outcome.plan, "")
 
 
@@ -94,7 +96,9 @@ def test_the_printed_command_repeats_a_violation(capsys: pytest.CaptureFixture[s
         (["--self-fencing", "--recipes", "manual"], "no defence manual"),
     ],
 )
-def test_options_that_do_not_fit_are_refused(arguments: list[str], words: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_options_that_do_not_fit_are_refused(
+    arguments: list[str], words: str, capsys: pytest.CaptureFixture[str]
+) -> None:
     with pytest.raises(SystemExit):
         main(arguments)
     assert words in capsys.readouterr().err

@@ -48,7 +48,12 @@ def test_a_service_that_requires_nothing_costs_no_reset_when_the_partition_heals
 
 def test_a_service_is_covered_as_soon_as_it_requires_more_than_nothing():
     schedule = Schedule("majority-lapse", 3)
-    for name, value in (("requires", "nothing"), ("target-role", "Stopped"), ("target-role", "Started"), ("requires", "fencing")):
+    for name, value in (
+        ("requires", "nothing"),
+        ("target-role", "Stopped"),
+        ("target-role", "Started"),
+        ("requires", "fencing"),
+    ):
         set_meta(schedule, name, value)
     (owner,) = schedule.owners
     slow_stops(schedule, 19)

@@ -29,7 +29,9 @@ NEW_AND_UPGRADED = pytest.mark.parametrize("failover_time", ["auto", ""], ids=["
         ("four-lock", 4, "views", 11),
     ],
 )
-def test_a_new_cluster_fails_over_in_the_promised_time_although_the_stop_hangs(recipe: str, size: int, engine: str, longest_s: int) -> None:
+def test_a_new_cluster_fails_over_in_the_promised_time_although_the_stop_hangs(
+    recipe: str, size: int, engine: str, longest_s: int
+) -> None:
     schedule = Schedule(recipe, size, engine=engine)
     SlowStops(stop_ns=60 * SECOND).inject(schedule.cluster)
     schedule.isolate("n1")
@@ -48,7 +50,9 @@ def test_an_upgraded_cluster_lets_a_slow_stop_finish(recipe: str, size: int) -> 
 
 @pytest.mark.parametrize(("recipe", "size"), WITHOUT_DEVICE)
 @pytest.mark.parametrize(
-    ("option", "before", "after"), [("maintenance-mode", "true", "false"), ("no-quorum-policy", "freeze", "stop")], ids=lambda word: word
+    ("option", "before", "after"),
+    [("maintenance-mode", "true", "false"), ("no-quorum-policy", "freeze", "stop")],
+    ids=lambda word: word,
 )
 def test_a_node_that_was_lost_without_a_promise_is_waited_for_until_it_is_confirmed(
     recipe: str, size: int, option: str, before: str, after: str
@@ -99,7 +103,9 @@ def test_a_shorter_time_does_not_count_for_a_node_that_is_already_lost(shortened
 
 @NEW_AND_UPGRADED
 @pytest.mark.parametrize(("recipe", "size"), WITHOUT_DEVICE)
-def test_maintenance_that_is_typed_after_the_cut_does_not_release_the_node(recipe: str, size: int, failover_time: str) -> None:
+def test_maintenance_that_is_typed_after_the_cut_does_not_release_the_node(
+    recipe: str, size: int, failover_time: str
+) -> None:
     schedule = Schedule(recipe, size, failover_time=failover_time)
     schedule.isolate("n1")
     schedule.wait(0.3)
@@ -133,7 +139,9 @@ def test_maintenance_that_the_arbiter_has_recorded_releases_a_lone_node_and_lock
 
 @pytest.mark.parametrize("alone_s", [0, 20], ids=["just cut off", "long alone"])
 @pytest.mark.parametrize("is_maintenance", [False, True], ids=["unmanaged", "maintenance"])
-def test_a_node_that_leaves_with_a_running_service_is_reset_unless_that_is_recorded(alone_s: int, is_maintenance: bool) -> None:
+def test_a_node_that_leaves_with_a_running_service_is_reset_unless_that_is_recorded(
+    alone_s: int, is_maintenance: bool
+) -> None:
     schedule = Schedule("lock-lapse", 2, engine="views")
     schedule.cut_heartbeats("n1")
     schedule.wait(alone_s)
@@ -227,9 +235,13 @@ def test_a_short_pause_costs_nothing() -> None:
 
 
 @pytest.mark.parametrize(
-    ("with_clock", "is_cut_off", "overlap_s"), [(False, False, 0.01), (True, False, 2), (True, True, 7)], ids=["wakes", "hears", "alone"]
+    ("with_clock", "is_cut_off", "overlap_s"),
+    [(False, False, 0.01), (True, False, 2), (True, True, 7)],
+    ids=["wakes", "hears", "alone"],
 )
-def test_a_paused_virtual_machine_self_fences_soon_after_it_wakes(with_clock: bool, is_cut_off: bool, overlap_s: float) -> None:
+def test_a_paused_virtual_machine_self_fences_soon_after_it_wakes(
+    with_clock: bool, is_cut_off: bool, overlap_s: float
+) -> None:
     schedule = Schedule("lock-lapse", 2)
     SlowStops(stop_ns=19 * SECOND).inject(schedule.cluster)
     Pause(node="n1", ns=40 * SECOND, with_watchdog=True, with_clock=with_clock).inject(schedule.cluster)

@@ -26,7 +26,15 @@ def test_no_write_is_lost_or_replayed(act: str) -> None:
         assert outcome.violation == "" and outcome.writes > 20
 
 
-QUICK = ("hold-without-end", "standstill-unnoticed", "borrower-trusted", "write-back-alone", "left-overs-kept", "lends-on", "queue-trusted")
+QUICK = (
+    "hold-without-end",
+    "standstill-unnoticed",
+    "borrower-trusted",
+    "write-back-alone",
+    "left-overs-kept",
+    "lends-on",
+    "queue-trusted",
+)
 
 
 @pytest.mark.parametrize("name", QUICK)
@@ -36,7 +44,9 @@ def test_a_planted_bug_is_caught(name: str) -> None:
 
 def test_the_same_seed_gives_the_same_trace_under_any_hash_seed() -> None:
     said = {
-        subprocess.run([sys.executable, "-c", ONE], env={**os.environ, "PYTHONHASHSEED": seed}, capture_output=True, check=True).stdout
+        subprocess.run(
+            [sys.executable, "-c", ONE], env={**os.environ, "PYTHONHASHSEED": seed}, capture_output=True, check=True
+        ).stdout
         for seed in ("1", "2")
     }
     assert len(said) == 1

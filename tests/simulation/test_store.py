@@ -33,7 +33,9 @@ def test_a_planted_bug_is_caught(name: str) -> None:
 
 def test_the_same_seed_gives_the_same_trace_under_any_hash_seed() -> None:
     said = {
-        subprocess.run([sys.executable, "-c", ONE], env={**os.environ, "PYTHONHASHSEED": seed}, capture_output=True, check=True).stdout
+        subprocess.run(
+            [sys.executable, "-c", ONE], env={**os.environ, "PYTHONHASHSEED": seed}, capture_output=True, check=True
+        ).stdout
         for seed in ("1", "2")
     }
     assert len(said) == 1

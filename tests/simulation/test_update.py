@@ -16,15 +16,20 @@ def test_a_day_of_updates_among_faults() -> None:
 
 
 CAUGHT = {
-    "update-before-commit": "uncommitted", "update-twice-begun": "two-updates", "update-as-member": "installs-as-member",
-    "update-mark-dropped": "not-empty unchecked", "reboot-out-of-turn": "two-out",
-}  # fmt: skip
+    "update-before-commit": "uncommitted",
+    "update-twice-begun": "two-updates",
+    "update-as-member": "installs-as-member",
+    "update-mark-dropped": "not-empty unchecked",
+    "reboot-out-of-turn": "two-out",
+}
 
 
 @pytest.mark.parametrize("name", CAUGHT)
 def test_a_planted_bug_is_caught(name: str) -> None:
     bug = BUGS[name]
-    found = (violation for seed in range(1, 9) if (violation := run_seed(seed, crm, bug.acts, bug.pieces, bug).violation))
+    found = (
+        violation for seed in range(1, 9) if (violation := run_seed(seed, crm, bug.acts, bug.pieces, bug).violation)
+    )
     assert next(found, "none").partition(":")[0] in CAUGHT[name].split()
 
 

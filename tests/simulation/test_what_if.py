@@ -54,12 +54,24 @@ CIB = b"""<cib epoch="1" num_updates="0" admin_epoch="0" validate-with="pacemake
 
 def standby(cluster: SimulatedCluster) -> None:
     """A person empties db1, and the database needs longer for its stop than it may."""
-    cluster.agents.times = lambda node, effect: 25 * SECOND if (effect.resource, effect.operation) == ("pgsql", "stop") else None
+    cluster.agents.times = lambda node, effect: (
+        25 * SECOND if (effect.resource, effect.operation) == ("pgsql", "stop") else None
+    )
     serial, request = cluster.new_request("standby")
     pair = b'<nvpair id="nodes-1-standby" name="standby" value="on"/>'
-    xml = b'<nodes><node id="1" uname="db1"><instance_attributes id="nodes-1">' + pair + b"</instance_attributes></node></nodes>"
+    xml = (
+        b'<nodes><node id="1" uname="db1"><instance_attributes id="nodes-1">'
+        + pair
+        + b"</instance_attributes></node></nodes>"
+    )
     change = protocol.CibChange(
-        serial=serial, request=request, kind="modify", section="nodes", allow_create=True, command="crm node standby db1", xml=xml
+        serial=serial,
+        request=request,
+        kind="modify",
+        section="nodes",
+        allow_create=True,
+        command="crm node standby db1",
+        xml=xml,
     )
     cluster.ask("db2", change)
 

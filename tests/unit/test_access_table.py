@@ -69,8 +69,14 @@ def paths_in(*prefixes: str) -> set[str]:
 def test_every_listening_socket_is_in_the_table() -> None:
     opened = Counter({name: count_opened(text) for name, text in sources().items()})
     listed = Counter(name for listener in table.LISTENERS for name in listener.files)
-    assert +opened == listed + Counter({name: count for name, (count, _) in NOT_SERVED.items()}), "see model/access/table.py"
-    assert count_opened("await asyncio.start_unix_server(serve, path)") == count_opened("made.bind(place); made.listen(4)") == 1
+    assert +opened == listed + Counter({name: count for name, (count, _) in NOT_SERVED.items()}), (
+        "see model/access/table.py"
+    )
+    assert (
+        count_opened("await asyncio.start_unix_server(serve, path)")
+        == count_opened("made.bind(place); made.listen(4)")
+        == 1
+    )
 
 
 def test_every_request_type_is_in_the_table() -> None:
@@ -92,15 +98,24 @@ def test_every_request_type_is_in_the_table() -> None:
     for listener, names in expected:
         assert set(listener.requests) == names, listener.title
     # These three pass on a part of another socket's requests, and deny the rest.
-    assert set(table.STORE_FOR_GATEWAY.requests) < store and set(table.ANSWERS_BACKEND.requests) < names_of(protocol.Request)
-    assert names_of(visits.Request) - names_of(protocol.Request) < set(table.CONSOLE_BACKEND.requests) < names_of(visits.Request)
+    assert set(table.STORE_FOR_GATEWAY.requests) < store and set(table.ANSWERS_BACKEND.requests) < names_of(
+        protocol.Request
+    )
+    assert (
+        names_of(visits.Request) - names_of(protocol.Request)
+        < set(table.CONSOLE_BACKEND.requests)
+        < names_of(visits.Request)
+    )
 
 
 def test_every_socket_is_documented_and_its_server_consults_the_table() -> None:
     listeners = {name: value for name, value in vars(table).items() if isinstance(value, Listener)}
     assert list(listeners.values()) == list(table.LISTENERS)
     servers = "".join(text for text in sources().values() if "quorate.model.access" in text)
-    consulted = {"".join(found) for found in re.findall(r"(\w+)\.allows\(|(?:is_allowed|listed_routes)\((?:access\.)?(\w+)", servers)}
+    consulted = {
+        "".join(found)
+        for found in re.findall(r"(\w+)\.allows\(|(?:is_allowed|listed_routes)\((?:access\.)?(\w+)", servers)
+    }
     assert set(listeners) - consulted == {"INVITATION", "HEARTBEATS"}  # nothing can be decoded there without the key
 
 

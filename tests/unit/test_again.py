@@ -25,7 +25,12 @@ def test_flaky(): assert "CALM" in os.environ
 
 
 def passed(place: Path, *words: str, **more: str) -> list[str]:
-    environment = {**os.environ, "PYTHONPATH": str(Path(__file__).parents[2]), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", **more}
+    environment = {
+        **os.environ,
+        "PYTHONPATH": str(Path(__file__).parents[2]),
+        "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",
+        **more,
+    }
     command = [sys.executable, "-m", "pytest", "-v", *words]
     said = subprocess.run(command, cwd=place, env=environment, capture_output=True, text=True, check=False).stdout
     return re.findall(r"::test_(\w+) PASSED", said)

@@ -42,7 +42,9 @@ def test_a_link_that_another_user_prepared_is_not_followed(tmp_path: Path) -> No
 
 
 @pytest.mark.parametrize("failing", ["fsync", "replace", "fchmod"])
-def test_after_an_error_the_former_content_is_whole_and_nothing_is_left(tmp_path: Path, monkeypatch, failing: str) -> None:
+def test_after_an_error_the_former_content_is_whole_and_nothing_is_left(
+    tmp_path: Path, monkeypatch, failing: str
+) -> None:
     def fail(*arguments: object) -> None:
         raise OSError(28, "No space left on device")
 
@@ -83,7 +85,9 @@ def test_a_durable_write_also_makes_the_name_durable(tmp_path: Path, monkeypatch
     """Else a counter goes back after a power cut, although its new value was flushed."""
     synced: list[bool] = []
     flush = os.fsync
-    monkeypatch.setattr(os, "fsync", lambda descriptor: (synced.append(stat.S_ISDIR(os.fstat(descriptor).st_mode)), flush(descriptor)))
+    monkeypatch.setattr(
+        os, "fsync", lambda descriptor: (synced.append(stat.S_ISDIR(os.fstat(descriptor).st_mode)), flush(descriptor))
+    )
     atomic_file.write(tmp_path / "counter", b"5", 0o600)
     assert synced == [False, True]
 

@@ -55,13 +55,18 @@ def test_one_grave_harm_does_not_excuse_another() -> None:
 
 
 def test_a_ban_on_more_nodes_is_worse() -> None:
-    assert violations(replace(FAILED_OVER, banned=BOTH), FAILED_OVER, is_harmless=False) == ["worse with events: banned"]
+    assert violations(replace(FAILED_OVER, banned=BOTH), FAILED_OVER, is_harmless=False) == [
+        "worse with events: banned"
+    ]
 
 
 @pytest.mark.parametrize("overlap", [{"ends_unreported": True}, {"unreported_s": REPORT_WITHIN_S + 1}])
 def test_two_unreported_instances_fail_the_case_even_if_both_arms_have_them(overlap: dict[str, Any]) -> None:
     twice = replace(UNHARMED, **overlap)
-    assert violations(twice, twice, is_harmless=False) == ["on two nodes unreported with events", "on two nodes unreported with polling"]
+    assert violations(twice, twice, is_harmless=False) == [
+        "on two nodes unreported with events",
+        "on two nodes unreported with polling",
+    ]
 
 
 def test_a_short_overlap_passes_and_is_shown() -> None:
@@ -105,8 +110,12 @@ def test_the_longest_unreported_overlap_is_kept() -> None:
     assert (overlap.longest_s, overlap.is_open) == (4, False)
 
 
-@pytest.mark.parametrize(("count", "threshold", "banned"), [("1", "1", N1), ("1", "1000000", NONE), ("INFINITY", "1000000", N1)])
-def test_a_node_is_banned_when_the_fail_count_reaches_the_threshold(count: str, threshold: str, banned: frozenset[str]) -> None:
+@pytest.mark.parametrize(
+    ("count", "threshold", "banned"), [("1", "1", N1), ("1", "1000000", NONE), ("INFINITY", "1000000", N1)]
+)
+def test_a_node_is_banned_when_the_fail_count_reaches_the_threshold(
+    count: str, threshold: str, banned: frozenset[str]
+) -> None:
     status = ElementTree.fromstring(
         f'<status><node_history><node name="n1"><resource_history id="web" migration-threshold="{threshold}" fail-count="{count}"/></node>'
         '<node name="n2"><resource_history id="web" migration-threshold="1"/>'

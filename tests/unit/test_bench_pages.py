@@ -26,7 +26,9 @@ sys.stdin.read()
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root may see which pages a process uses")
 def test_shared_pages_count_once() -> None:
-    started = subprocess.Popen([sys.executable, "-c", PROGRAM], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+    started = subprocess.Popen(
+        [sys.executable, "-c", PROGRAM], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+    )
     assert started.stdin is not None and started.stdout is not None
     with started:
         both = [int(started.stdout.readline()) for _ in range(2)]

@@ -23,32 +23,62 @@ STARTS = re.compile(
 NO_CHECKS = {
     "the way itself": ("checks/programs.py", "checks/sandbox_init.py"),
     "runs agents, services and alerts for the cluster": (
-        "host/agents/process.py", "host/alerts/launch.py", "host/ending.py", "host/services/keeper_program.py",
-        "tools/commands/agent_actions.py", "tools/commands/fencing.py",
+        "host/agents/process.py",
+        "host/alerts/launch.py",
+        "host/ending.py",
+        "host/services/keeper_program.py",
+        "tools/commands/agent_actions.py",
+        "tools/commands/fencing.py",
     ),
     "starts quorate's own processes, or its engine": (
-        "console/live/workers.py", "console/metrics/routes.py", "host/engine/corosync_process.py", "host/supervisor/handover.py",
-        "host/supervisor/supervisor.py", "host/update/service.py", "simulation/campaigns.py", "simulation/random_faults/pairs.py",
+        "console/live/workers.py",
+        "console/metrics/routes.py",
+        "host/engine/corosync_process.py",
+        "host/supervisor/handover.py",
+        "host/supervisor/supervisor.py",
+        "host/update/service.py",
+        "simulation/campaigns.py",
+        "simulation/random_faults/pairs.py",
         "tools/report/material.py",
     ),
     "runs the command that its caller has typed, as the caller": (
-        "tools/cli/crm_shadow.py", "tools/group_facts.py", "tools/shell/levels/configure_show.py",
-        "tools/store/guarding.py", "tools/store/jobs.py",
+        "tools/cli/crm_shadow.py",
+        "tools/group_facts.py",
+        "tools/shell/levels/configure_show.py",
+        "tools/store/guarding.py",
+        "tools/store/jobs.py",
     ),
     "administers the machine with the system's programs": (
-        "host/update/packages.py", "host/volume_export/system.py", "tools/confinement/policy.py", "tools/confinement/problems.py",
-        "tools/firewall.py", "tools/installation/accounts.py", "tools/installation/command.py", "tools/migration/peer.py",
-        "tools/shell/levels/cluster.py", "tools/storage/works.py",
+        "host/update/packages.py",
+        "host/volume_export/system.py",
+        "tools/confinement/policy.py",
+        "tools/confinement/problems.py",
+        "tools/firewall.py",
+        "tools/installation/accounts.py",
+        "tools/installation/command.py",
+        "tools/migration/peer.py",
+        "tools/shell/levels/cluster.py",
+        "tools/storage/works.py",
     ),
-}  # fmt: skip
+}
 USER = 4321
 as_root = pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files away")
 
 
 def starts_programs(source: str) -> bool:
-    words = ("process", "pty", "os.exec", "spawn", "os.system", "popen", "from os ")  # the pattern alone takes seconds for all files
+    words = (
+        "process",
+        "pty",
+        "os.exec",
+        "spawn",
+        "os.system",
+        "popen",
+        "from os ",
+    )  # the pattern alone takes seconds for all files
     return any(word in source for word in words) and any(
-        STARTS.search(line) for line in source.splitlines() if "import " in line or "os." in line or "subprocess_" in line
+        STARTS.search(line)
+        for line in source.splitlines()
+        if "import " in line or "os." in line or "subprocess_" in line
     )
 
 
@@ -58,7 +88,9 @@ def test_no_check_starts_a_program_in_another_way() -> None:
     assert starting == {name for names in NO_CHECKS.values() for name in names}, "use quorate.checks.programs.run"
 
 
-@pytest.mark.parametrize("line", ["import subprocess", "from subprocess import run", "os.system(line)", "from os import popen"])
+@pytest.mark.parametrize(
+    "line", ["import subprocess", "from subprocess import run", "os.system(line)", "from os import popen"]
+)
 def test_another_way_would_be_found(line: str) -> None:
     assert starts_programs(line)
 
@@ -75,7 +107,11 @@ def test_every_step_of_a_path_counts(tmp_path: Path) -> None:
     (tmp_path / "link").symlink_to(tmp_path / "theirs/back")
     assert writer(tmp_path / "link") == writer(tmp_path / "missing") == ""
     os.chown(tmp_path / "theirs", USER, 0)
-    assert writer(tmp_path / "link") == writer(tmp_path / "theirs/missing") == f"{tmp_path}/theirs belongs to the user {USER}"
+    assert (
+        writer(tmp_path / "link")
+        == writer(tmp_path / "theirs/missing")
+        == f"{tmp_path}/theirs belongs to the user {USER}"
+    )
     assert writer(tmp_path / "link", USER) == "" != writer(tmp_path / "link", USER + 1)
 
 
@@ -93,7 +129,11 @@ def test_groups_and_acls_count(tmp_path: Path) -> None:
     file = tmp_path / "file"
     file.touch()
     entries = ((1, 6, 0), (2, 6, USER), (4, 4, 0), (16, 6, 0), (32, 4, 0))  # owner, a named user, group, mask, others
-    os.setxattr(file, "system.posix_acl_access", struct.pack("<I", 2) + b"".join(struct.pack("<HHI", *entry) for entry in entries))
+    os.setxattr(
+        file,
+        "system.posix_acl_access",
+        struct.pack("<I", 2) + b"".join(struct.pack("<HHI", *entry) for entry in entries),
+    )
     assert "an ACL" in writer(file)
     os.removexattr(file, "system.posix_acl_access")
     os.chown(file, 0, USER)

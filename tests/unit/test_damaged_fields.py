@@ -33,7 +33,9 @@ def test_a_promise_with_thousands_of_digits_is_damaged(field: bytes) -> None:
 
 @pytest.mark.parametrize("attribute", [5, 7], ids=["gateway", "source"])
 def test_a_route_with_a_truncated_address_is_a_probe_error(attribute: int) -> None:
-    answer = struct.pack("=IHHII12xHHIHH3s", 43, 24, 0, 1, 0, 8, 4, socket.if_nametoindex("lo"), 8, attribute, b"\x7f\0\0")
+    answer = struct.pack(
+        "=IHHII12xHHIHH3s", 43, 24, 0, 1, 0, 8, 4, socket.if_nametoindex("lo"), 8, attribute, b"\x7f\0\0"
+    )
     assert interface._parse_route(answer + b"\1", "127.0.0.1").interface == "lo"
     with pytest.raises(ProbeError, match="malformed"):
         interface._parse_route(answer, "127.0.0.1")
@@ -44,7 +46,9 @@ def test_a_netlink_error_with_an_impossible_number_is_a_probe_error() -> None:
         interface._parse_route(struct.pack("=IHHIIi16x", 36, 2, 0, 1, 0, -(2**31)), "127.0.0.1")
 
 
-@pytest.mark.parametrize(("count", "last"), [(100, "is no MAC"), (101, "more than 100 mistakes"), (5_000, "more than 100 mistakes")])
+@pytest.mark.parametrize(
+    ("count", "last"), [(100, "is no MAC"), (101, "more than 100 mistakes"), (5_000, "more than 100 mistakes")]
+)
 def test_only_the_first_mistakes_of_a_file_are_listed(count: int, last: str) -> None:
     text = f'addresses = [{{ address = "127.0.0.2" }}]\nnodes = [{{ name = "n1", address = "127.0.0.1", macs = {["a"] * count} }}]'
     with pytest.raises(SettingsError) as refusal:

@@ -20,18 +20,24 @@ def nested(depth: int) -> str:
     return "[" * depth + "]" * depth
 
 
-@pytest.mark.parametrize("data", [nested(DEPTH_MAX + 1), "[" * 100_000, b'"\xe9"', '"\udce9"', '"\\ud800"', "9" * 5000, '["\\\\",' * 99])
+@pytest.mark.parametrize(
+    "data", [nested(DEPTH_MAX + 1), "[" * 100_000, b'"\xe9"', '"\udce9"', '"\\ud800"', "9" * 5000, '["\\\\",' * 99]
+)
 def test_bad_json_is_a_decode_error(data: str | bytes) -> None:
     with pytest.raises(msgspec.DecodeError):
         decode_json(data)
 
 
-@pytest.mark.parametrize("text", [nested(DEPTH_MAX), json.dumps(['\\"' + "[" * 200, "\\", "{" * 200]), json.dumps([[]] * 200)])
+@pytest.mark.parametrize(
+    "text", [nested(DEPTH_MAX), json.dumps(['\\"' + "[" * 200, "\\", "{" * 200]), json.dumps([[]] * 200)]
+)
 def test_only_real_nesting_counts(text: str) -> None:
     assert decode_json(text) == json.loads(text)
 
 
-@pytest.mark.parametrize("data", [b"\x91" * 100 + b"\x00", b"\x91" * 100_000, b"\xa1\xe9", b"\x81\x80\x00", b"\xdc\xff\xff"])
+@pytest.mark.parametrize(
+    "data", [b"\x91" * 100 + b"\x00", b"\x91" * 100_000, b"\xa1\xe9", b"\x81\x80\x00", b"\xdc\xff\xff"]
+)
 def test_bad_msgpack_is_a_decode_error(data: bytes) -> None:
     with pytest.raises(msgspec.DecodeError):
         decode_bounded(msgspec.msgpack.Decoder(), data)

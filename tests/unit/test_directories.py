@@ -43,11 +43,21 @@ def rights(path: Path) -> int:
 def test_one_that_is_missing_is_made_as_it_should_be(tmp_path: Path, umask: int) -> None:
     directories.own(tmp_path / "var/lib/quorate", 0o750)
     directories.make(tmp_path / "shadows", 0o750)
-    assert [rights(tmp_path / each) for each in ("var", "var/lib", "var/lib/quorate", "shadows")] == [0o755, 0o755, 0o750, 0o750]
+    assert [rights(tmp_path / each) for each in ("var", "var/lib", "var/lib/quorate", "shadows")] == [
+        0o755,
+        0o755,
+        0o750,
+        0o750,
+    ]
 
 
 def test_one_that_is_too_open_is_mended(tmp_path: Path) -> None:
-    for former, wanted, mended in ((0o777, 0o755, 0o755), (0o755, 0o750, 0o750), (0o700, 0o750, 0o700), (0o2770, 0o2750, 0o2750)):
+    for former, wanted, mended in (
+        (0o777, 0o755, 0o755),
+        (0o755, 0o750, 0o750),
+        (0o700, 0o750, 0o700),
+        (0o2770, 0o2750, 0o2750),
+    ):
         tmp_path.chmod(former)
         directories.own(tmp_path, wanted)
         assert rights(tmp_path) == mended

@@ -41,7 +41,9 @@ DRILL = Drill(id="d", service="web", at=T, by="root", is_hard=False, version="0.
 
 
 def node(name: str, *, is_there: bool = True) -> NodeFacts:
-    return NodeFacts(id=1, name=name, in_view=is_there, manager=is_there, synced=is_there, boot_id="b", feature_set="", votes=1)
+    return NodeFacts(
+        id=1, name=name, in_view=is_there, manager=is_there, synced=is_there, boot_id="b", feature_set="", votes=1
+    )
 
 
 def status(*nodes: NodeFacts, quorate: bool = True) -> StatusReply:
@@ -51,9 +53,6 @@ def status(*nodes: NodeFacts, quorate: bool = True) -> StatusReply:
 def no_nodes(constraints: str = "", options: str = "") -> Cib:
     """A CIB with nothing but these constraints and options."""
     return build.cib(constraints=constraints, options=options, nodes=0, header=build.VERSION)
-
-
-# ---- what it refuses -------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -112,14 +111,16 @@ def test_power_is_cut_only_by_a_device_that_has_worked_lately() -> None:
     assert "180 days" in "".join(against_power_cut("n1", "n2", worked, T + 200 * 86_400))
 
 
-# ---- the way there and back ------------------------------------------------------------------------------------------
-
-
 def wanted(at: int, constraint: bytes) -> list[str]:
     """The nodes that the constraint prefers at that time."""
     rules = etree.fromstring(constraint).findall("rule")
     nodes = ("n1", "n2")
-    return [name for rule in rules for name in nodes if evaluate_rule(rule, RuleInput(now=at, node_attributes={"#uname": name}))]
+    return [
+        name
+        for rule in rules
+        for name in nodes
+        if evaluate_rule(rule, RuleInput(now=at, node_attributes={"#uname": name}))
+    ]
 
 
 def test_the_constraint_alone_brings_the_service_home() -> None:
@@ -131,7 +132,9 @@ def test_the_constraint_alone_brings_the_service_home() -> None:
 class Cluster:
     """A service that goes where the constraint wants it. `fails_at`: the number of the look at which something happens."""
 
-    def __init__(self, monkeypatch: pytest.MonkeyPatch, happens: Callable[[], None] = lambda: None, fails_at: int = -1) -> None:
+    def __init__(
+        self, monkeypatch: pytest.MonkeyPatch, happens: Callable[[], None] = lambda: None, fails_at: int = -1
+    ) -> None:
         self.now, self.looks, self.happens, self.fails_at = T, 0, happens, fails_at
         self.way = b""
         self.home = "n1"
@@ -203,13 +206,17 @@ class Late(Cluster):
 
 
 @pytest.mark.parametrize("is_cleared", [False, True])
-def test_a_home_that_boots_late_gets_its_service_back_all_the_same(monkeypatch: pytest.MonkeyPatch, is_cleared: bool) -> None:
+def test_a_home_that_boots_late_gets_its_service_back_all_the_same(
+    monkeypatch: pytest.MonkeyPatch, is_cleared: bool
+) -> None:
     cluster, said = Late(monkeypatch), list[str]()
     if is_cleared:  # by `crm resource clear` in the middle
         cluster.happens, cluster.fails_at = lambda: setattr(cluster, "way", b""), 1
     done = Trial(plan(), cluster, None, said.append).run(DRILL)  # type: ignore[arg-type]
     assert not done.is_done
-    assert ("by itself as soon as that can run it" in said[-1]) != is_cleared and ("was deleted" in said[-1]) == is_cleared
+    assert ("by itself as soon as that can run it" in said[-1]) != is_cleared and (
+        "was deleted" in said[-1]
+    ) == is_cleared
     assert is_cleared or wanted(cluster.now + 3600, cluster.way) == ["n1"]
 
 
@@ -303,12 +310,11 @@ def test_a_second_drill_at_the_same_time_is_refused(monkeypatch: pytest.MonkeyPa
         Trial(plan(), cluster, None, lambda line: None).run(DRILL)  # type: ignore[arg-type]
 
 
-# ---- what is remembered and compared ---------------------------------------------------------------------------------
-
-
 def test_the_record_keeps_the_last_word() -> None:
     begun = DrillRecord(drills=(DRILL,), checks=(ServiceCheck(service="server", at=5, nodes=("n1",)),))
-    later = DrillRecord(drills=(Drill(id="d", service="web", at=T, by="root", is_hard=False, version="1", outcome="done"),))
+    later = DrillRecord(
+        drills=(Drill(id="d", service="web", at=T, by="root", is_hard=False, version="1", outcome="done"),)
+    )
     joined = begun.with_news(later).with_news(DrillRecord(checks=(ServiceCheck(service="server", at=4, nodes=()),)))
     assert [drill.outcome for drill in joined.drills] == ["done"] and [check.at for check in joined.checks] == [4]
     assert parse(render(joined)) == joined and parse(b"{") is None
@@ -316,9 +322,13 @@ def test_the_record_keeps_the_last_word() -> None:
 
 def test_the_results_of_a_check_fit_into_messages_and_into_the_file() -> None:
     lack = Lack(node="n2", services=("a",), severity="error", said=say("drill.no-agent", name="x" * 1000))
-    found = tuple(ServiceCheck(service=f"s{number}", at=number, nodes=("n1", "n2"), lacks=(lack,) * 20) for number in range(10))
+    found = tuple(
+        ServiceCheck(service=f"s{number}", at=number, nodes=("n1", "n2"), lacks=(lack,) * 20) for number in range(10)
+    )
     sent = list(pieces(found))
-    assert sum(sent, ()) == found and all(len(encode(KeepDrills(news=DrillRecord(checks=each)))) < 64 * 1024 for each in sent)
+    assert sum(sent, ()) == found and all(
+        len(encode(KeepDrills(news=DrillRecord(checks=each)))) < 64 * 1024 for each in sent
+    )
     many = tuple(msgspec.structs.replace(found[0], service=f"s{number}", at=number) for number in range(500))
     kept = render(DrillRecord(checks=many, drills=(DRILL,)))
     read = parse(kept)
@@ -331,7 +341,13 @@ def told(node: str, *facts: Fact, is_active: bool = False) -> Readiness:
 
 @pytest.mark.parametrize(
     ("listens", "is_taken"),
-    [("tcp 0.0.0.0 80", True), ("tcp 10.0.0.100 80", True), ("tcp 10.0.0.2 80", False), ("udp 0.0.0.0 80", False), ("tcp :: 81", False)],
+    [
+        ("tcp 0.0.0.0 80", True),
+        ("tcp 10.0.0.100 80", True),
+        ("tcp 10.0.0.2 80", False),
+        ("udp 0.0.0.0 80", False),
+        ("tcp :: 81", False),
+    ],
 )
 def test_a_port_is_taken_where_the_addresses_meet(listens: str, is_taken: bool) -> None:
     serving = told("n1", Fact("serves", "tcp 10.0.0.100 80", "nginx"), is_active=True)
@@ -341,28 +357,46 @@ def test_a_port_is_taken_where_the_addresses_meet(listens: str, is_taken: bool) 
 
 def certificate(first_day: int, *names: str) -> bytes:
     key, begin = ec.generate_private_key(ec.SECP256R1()), datetime.fromtimestamp(T, UTC) + timedelta(days=first_day)
-    builder = x509.CertificateBuilder(x509.Name([]), x509.Name([]), key.public_key(), 1, begin, begin + timedelta(days=365))
+    builder = x509.CertificateBuilder(
+        x509.Name([]), x509.Name([]), key.public_key(), 1, begin, begin + timedelta(days=365)
+    )
     builder = builder.add_extension(x509.SubjectAlternativeName(list(map(x509.DNSName, names))), critical=True)
     return builder.sign(key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM)
 
 
 @pytest.mark.parametrize(
     ("first_day", "name", "codes"),
-    [(-1, "shop.example.com", []), (-1, "*.example.com", []), (-1, "test.example.com", ["names"]), (3, "shop.example.com", ["early"])],
+    [
+        (-1, "shop.example.com", []),
+        (-1, "*.example.com", []),
+        (-1, "test.example.com", ["names"]),
+        (3, "shop.example.com", ["early"]),
+    ],
 )
-def test_a_certificate_must_be_valid_now_and_for_the_same_names(tmp_path: Path, first_day: int, name: str, codes: list[str]) -> None:
+def test_a_certificate_must_be_valid_now_and_for_the_same_names(
+    tmp_path: Path, first_day: int, name: str, codes: list[str]
+) -> None:
     """Each node may have its own name in it."""
     answers = {}
-    for own, text in (("n1", certificate(-1, "shop.example.com", "n1.example.com")), ("n2", certificate(first_day, name, "n2"))):
+    for own, text in (
+        ("n1", certificate(-1, "shop.example.com", "n1.example.com")),
+        ("n2", certificate(first_day, name, "n2")),
+    ):
         (tmp_path / "crt").write_bytes(text)
-        answers[own] = told(own, *paths.facts(str(tmp_path / "crt"), "", paths.Contents(b"salt", (own,))), is_active=own == "n1")
-    assert [(lack.node, lack.said.code) for lack in lacks(answers, {}, T)] == [("n2", f"drill.certificate-{code}") for code in codes]
+        answers[own] = told(
+            own, *paths.facts(str(tmp_path / "crt"), "", paths.Contents(b"salt", (own,))), is_active=own == "n1"
+        )
+    assert [(lack.node, lack.said.code) for lack in lacks(answers, {}, T)] == [
+        ("n2", f"drill.certificate-{code}") for code in codes
+    ]
 
 
 def test_a_file_that_a_pattern_finds_on_one_node_only() -> None:
     def said(*of_reference: Fact) -> list[str]:
         standby = told("n2", Fact("pattern", "/etc/web/*.conf", "/etc/web/a.conf\n/etc/web/test.conf"))
-        return [lack.said.code for lack in lacks({"n1": told("n1", *of_reference, is_active=True), "n2": standby}, {}, T)]
+        return [
+            lack.said.code for lack in lacks({"n1": told("n1", *of_reference, is_active=True), "n2": standby}, {}, T)
+        ]
 
     assert said(Fact("pattern", "/etc/web/*.conf", "/etc/web/a.conf")) == ["drill.one-more"]
     assert said() == [], "an earlier release does not tell of patterns"
@@ -377,13 +411,20 @@ def test_each_folder_on_the_way_to_a_file_is_compared(monkeypatch: pytest.Monkey
 
 
 def test_room_is_looked_for_in_the_folder_of_a_log_that_is_not_there_yet() -> None:
-    found = Fact("path", "/var/log/shop/error.log", ""), Fact("path", "/var/log/shop", "folder"), Fact("path", "/var/lib/db/data", "file")
+    found = (
+        Fact("path", "/var/log/shop/error.log", ""),
+        Fact("path", "/var/log/shop", "folder"),
+        Fact("path", "/var/lib/db/data", "file"),
+    )
     assert machine.written_folders(found) == ["/var/lib/db", "/var/log/shop"]
 
 
 def test_a_firewall_is_told_by_the_rule_that_keeps_clients_out() -> None:
     def said(rules: str) -> list[str]:
-        answers = {"n1": told("n1", Fact("firewall", "input"), is_active=True), "n2": told("n2", Fact("firewall", "input", rules))}
+        answers = {
+            "n1": told("n1", Fact("firewall", "input"), is_active=True),
+            "n2": told("n2", Fact("firewall", "input", rules)),
+        }
         return [str(lack.said.fields["rule"]) for lack in lacks(answers, {}, T)]
 
     head = "type filter hook input priority filter; policy accept;"
@@ -398,18 +439,26 @@ def test_numbers_of_users_count_only_where_files_move() -> None:
 
 
 def test_what_a_service_makes_for_itself_is_no_difference() -> None:
-    made = [Fact("path", path, "file") for path in ("/run/server.pid", "/var/log/server/access.log", "/var/lib/server/db.sock")]
+    made = [
+        Fact("path", path, "file")
+        for path in ("/run/server.pid", "/var/log/server/access.log", "/var/lib/server/db.sock")
+    ]
     assert lacks({"n1": told("n1", *made, is_active=True), "n2": told("n2")}, {}, T) == ()
 
 
 def test_what_starts_outside_the_cluster_is_told_of_each_node() -> None:
     """Debian enables a service on every node where it is installed."""
-    facts = Fact("at-boot", "nginx.service", "enabled"), Fact("account-ended", "www", "ended"), Fact("in-fstab", "/srv", "/dev/sdb")
+    facts = (
+        Fact("at-boot", "nginx.service", "enabled"),
+        Fact("account-ended", "www", "ended"),
+        Fact("in-fstab", "/srv", "/dev/sdb"),
+    )
     found = lacks({"n1": told("n1", *facts, is_active=True), "n2": told("n2", *facts)}, {}, T)
     codes = ("drill.in-fstab", "drill.account-ended", "drill.at-boot")
     assert [(lack.node, lack.said.code) for lack in found] == [
-        *((node, code) for node in ("n1", "n2") for code in codes[:2]), *((node, codes[2]) for node in ("n1", "n2"))
-    ]  # fmt: skip
+        *((node, code) for node in ("n1", "n2") for code in codes[:2]),
+        *((node, codes[2]) for node in ("n1", "n2")),
+    ]
 
 
 def test_each_code_of_the_table_finds_its_fields() -> None:
@@ -422,7 +471,12 @@ def test_each_code_of_the_table_finds_its_fields() -> None:
 
 def test_what_a_node_does_not_tell_is_not_missing() -> None:
     """A look that was cut short says nothing against the node."""
-    full = [Fact("user", "www", "present"), Fact("path", "/etc/x", "file"), Fact("package", "nginx", "1"), Fact("setting", "a", "1")]
+    full = [
+        Fact("user", "www", "present"),
+        Fact("path", "/etc/x", "file"),
+        Fact("package", "nginx", "1"),
+        Fact("setting", "a", "1"),
+    ]
     assert lacks({"n1": told("n1", *full, is_active=True), "n2": told("n2")}, {}, T) == ()
     asked = questions({"n1": told("n1", *full, is_active=True), "n2": told("n2")})
     assert asked == {"n2": {"server": (("user", "www"), ("path", "/etc/x"))}}

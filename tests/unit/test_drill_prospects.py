@@ -30,7 +30,9 @@ def test_a_node_that_can_run_it(is_hard: bool) -> None:
     assert found(cib, is_hard=is_hard) == "" and able(*services(cib, NOW, ("web",)), "n1", cib, NOW) == ("n2",)
 
 
-@pytest.mark.parametrize(("name", "value"), [("standby", "on"), ("maintenance", "true"), ("fail-count-web#start_0", "INFINITY")])
+@pytest.mark.parametrize(
+    ("name", "value"), [("standby", "on"), ("maintenance", "true"), ("fail-count-web#start_0", "INFINITY")]
+)
 def test_a_node_that_cannot(name: str, value: str) -> None:
     cib = running(*BOTH, count=2)
     give(cib.root, "n2", name, value)
@@ -61,7 +63,9 @@ def test_what_has_changed_since_the_question(monkeypatch: pytest.MonkeyPatch) ->
         backend: Any = None
         settings = Settings.parse(SETTINGS, "f")
         cluster = command.DrilledCluster(backend=backend, environ={}, settings=settings, status=status(2), cib=cib)
-        return command._changed(cluster, DrillPlan(service=service, home=home, target=target, is_hard=False, limit_s=60))
+        return command._changed(
+            cluster, DrillPlan(service=service, home=home, target=target, is_hard=False, limit_s=60)
+        )
 
     assert changed() == []
     assert "has left n2" in " ".join(changed("n2", "n1"))

@@ -39,7 +39,9 @@ def test_an_update_does_not_run_the_script_of_a_user(script: Path, tmp_path: Pat
     assert programs.run(words).code == 0 and (tmp_path / "ran").exists()
 
 
-def test_an_interpreter_that_env_finds_is_examined(script: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_interpreter_that_env_finds_is_examined(
+    script: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
     program = tmp_path / "program"
     program.write_text("#!/usr/bin/env script\n")
@@ -92,7 +94,9 @@ def test_the_shell_says_why_it_did_not_ask_the_agent_of_a_user(ocf_environ: dict
 
 
 def test_a_validation_does_not_run_the_agent_of_a_user(ocf_environ: dict[str, str], tmp_path: Path) -> None:
-    call = agent_actions.AgentCall(action="validate", standard="ocf", provider="vendor", agent="App", resource=None, parameters={})
+    call = agent_actions.AgentCall(
+        action="validate", standard="ocf", provider="vendor", agent="App", resource=None, parameters={}
+    )
     with pytest.raises(CommandFailed, match=f"belongs to the user {USER}"):
         agent_actions.run(call, ocf_environ, timeout_s=60)
     assert not (tmp_path / "ran").exists()

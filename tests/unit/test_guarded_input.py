@@ -30,47 +30,70 @@ EXCEPTIONS: dict[str, dict[str, str]] = {
         "model/cib/document.py": "the way",
         **dict.fromkeys(
             (
-                "host/arbiters/witness.py", "model/agents/__init__.py", "tools/backends/offline.py", "tools/cib_text.py", "tools/masks.py",
-                "tools/report/recordings.py", "tools/shell/language/parse.py",
+                "host/arbiters/witness.py",
+                "model/agents/__init__.py",
+                "tools/backends/offline.py",
+                "tools/cib_text.py",
+                "tools/masks.py",
+                "tools/report/recordings.py",
+                "tools/shell/language/parse.py",
             ),
             "has a parser of its own that resolves no entities, and catches its errors",
         ),
         **dict.fromkeys(
             (
-                "analysis/drill/services.py", "analysis/proof/pictures.py", "console/actions/changes.py", "console/actions/trial.py",
-                "console/api/reads.py", "core/quorum/agreement.py", "core/scheduler/__init__.py", "host/manager/writer.py",
-                "model/cib/patchset.py", "model/cib/update_marks.py", "tools/cli/crm_verify.py", "tools/history/book.py",
-                "tools/history/restore.py", "tools/overview.py", "tools/shell/configuration.py",
+                "analysis/drill/services.py",
+                "analysis/proof/pictures.py",
+                "console/actions/changes.py",
+                "console/actions/trial.py",
+                "console/api/reads.py",
+                "core/quorum/agreement.py",
+                "core/scheduler/__init__.py",
+                "host/manager/writer.py",
+                "model/cib/patchset.py",
+                "model/cib/update_marks.py",
+                "tools/cli/crm_verify.py",
+                "tools/history/book.py",
+                "tools/history/restore.py",
+                "tools/overview.py",
+                "tools/shell/configuration.py",
             ),
             "reads what quorate itself has serialized or has parsed before",
         ),
     },
     "kernel": {},
     "surrogates": {
-        **dict.fromkeys(
-            ("checks/sandbox_init.py", "checks/trusted_paths.py"), "must open files by their exact names"
-        ),
+        **dict.fromkeys(("checks/sandbox_init.py", "checks/trusted_paths.py"), "must open files by their exact names"),
         "kernel.py": "the way",
         "host/web/access.py": "hashes the bytes of a token",
         "model/harmless.py": "writes a command's arguments back as they came",
         "tools/store/guardian.py": "puts a path back into an environment",
         **dict.fromkeys(
             (
-                "tools/cli/cibadmin.py", "tools/cli/crm_diff.py", "tools/cli/crm_mon.py", "tools/cli/crm_rule.py",
-                "tools/cli/crm_verify.py", "tools/cli/output.py", "tools/server.py", "tools/shell/agents.py",
-                "tools/shell/levels/configure_load.py", "tools/shell/session.py",
+                "tools/cli/cibadmin.py",
+                "tools/cli/crm_diff.py",
+                "tools/cli/crm_mon.py",
+                "tools/cli/crm_rule.py",
+                "tools/cli/crm_verify.py",
+                "tools/cli/output.py",
+                "tools/server.py",
+                "tools/shell/agents.py",
+                "tools/shell/levels/configure_load.py",
+                "tools/shell/session.py",
             ),
             "keeps the bytes of a command's own arguments, input and output",
         ),
     },
-}  # fmt: skip
+}
 
 
 def calls_raw_decoder(source: str) -> bool:
     if not any(word in source for word in ("json", "msgpack", "decoder")):
         return False
     decoders = re.findall(r"\b(\w+)(?:: [^=\n]+)? = msgspec\.\w+\.Decoder\(", source)
-    return bool(RAW_DECODER.search(source)) or any(re.search(rf"{name}\.decode\(\w", source) for name in (*decoders, "decoder"))
+    return bool(RAW_DECODER.search(source)) or any(
+        re.search(rf"{name}\.decode\(\w", source) for name in (*decoders, "decoder")
+    )
 
 
 def parses_raw_xml(source: str) -> bool:
@@ -84,7 +107,9 @@ def reads_kernel_strictly(source: str) -> bool:
         return False
     for name, arguments, keywords in calls(source):
         is_file = name == "open" and arguments[1:] in ([], ["'r'"]) or name.endswith(".read_text") and not arguments
-        if "errors" not in keywords and (is_file and knows_kernel or name.startswith("subprocess.") and "text" in keywords):
+        if "errors" not in keywords and (
+            is_file and knows_kernel or name.startswith("subprocess.") and "text" in keywords
+        ):
             return True
     return False
 
@@ -96,7 +121,11 @@ def makes_surrogates(source: str) -> bool:
 def calls(source: str) -> Iterator[tuple[str, list[str], set[str | None]]]:
     for node in ast.walk(ast.parse(source)):
         if isinstance(node, ast.Call) and (getattr(node.func, "attr", "") or getattr(node.func, "id", "")) in _READERS:
-            yield ast.unparse(node.func), [ast.unparse(argument) for argument in node.args], {keyword.arg for keyword in node.keywords}
+            yield (
+                ast.unparse(node.func),
+                [ast.unparse(argument) for argument in node.args],
+                {keyword.arg for keyword in node.keywords},
+            )
 
 
 _READERS = ("open", "read_text", "run", "Popen", "check_output")

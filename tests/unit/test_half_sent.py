@@ -43,7 +43,9 @@ async def heard(reader: asyncio.StreamReader) -> bytes:
     return b"".join(pieces)
 
 
-async def trickle(connect: Callable[[], Awaitable[tuple[asyncio.StreamReader, asyncio.StreamWriter]]], begin: bytes) -> bytes:
+async def trickle(
+    connect: Callable[[], Awaitable[tuple[asyncio.StreamReader, asyncio.StreamWriter]]], begin: bytes
+) -> bytes:
     """What was said until the other side ended the connection."""
     reader, writer = await connect()
     writer.write(begin)
@@ -84,12 +86,15 @@ def test_the_lock_service_and_the_witness(monkeypatch: pytest.MonkeyPatch) -> No
         state = ServerState()
         loop = asyncio.get_running_loop()
         made = await loop.create_server(
-            lambda: arbiter.BoundedProtocol(entrances=[], config=config, server_state=state, app_state={}), "127.0.0.1", 0
+            lambda: arbiter.BoundedProtocol(entrances=[], config=config, server_state=state, app_state={}),
+            "127.0.0.1",
+            0,
         )
         async with made:
             port = made.sockets[0].getsockname()[1]
             return await trickle(
-                lambda: asyncio.open_connection("127.0.0.1", port), b"POST /none HTTP/1.1\r\nHost: a\r\nContent-Length: 100000\r\n\r\n"
+                lambda: asyncio.open_connection("127.0.0.1", port),
+                b"POST /none HTTP/1.1\r\nHost: a\r\nContent-Length: 100000\r\n\r\n",
             )
 
     assert asyncio.run(run()).startswith(b"HTTP/1.1 404"), "the answer has come, and then the connection was ended"
@@ -101,7 +106,9 @@ def test_the_courier_cuts_off_a_request_that_trickles(tmp_path: Path, monkeypatc
     path = tmp_path / "courier.sock"
 
     async def run() -> bytes:
-        service = courier.Courier(tmp_path / "quorate.toml", chosen, places.places(chosen), Log("n1", "courier", str(tmp_path / "log")))
+        service = courier.Courier(
+            tmp_path / "quorate.toml", chosen, places.places(chosen), Log("n1", "courier", str(tmp_path / "log"))
+        )
         async with await asyncio.start_unix_server(service._serve, path):
             return await trickle(lambda: asyncio.open_unix_connection(path), struct.pack(">I", 100_000))
 

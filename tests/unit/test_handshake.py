@@ -30,7 +30,11 @@ def test_both_sides_understand_each_other() -> None:
 
 
 def test_another_secret_or_another_language_gets_no_answer() -> None:
-    for language, secret in ((LANGUAGE, OTHER), (LANGUAGE, Secret(CODE.value, 1)), (Language(LANGUAGE.magic, b"other\0"), CODE)):
+    for language, secret in (
+        (LANGUAGE, OTHER),
+        (LANGUAGE, Secret(CODE.value, 1)),
+        (Language(LANGUAGE.magic, b"other\0"), CODE),
+    ):
         with pytest.raises(Forged):
             answered(LANGUAGE, Caller(language, secret).hello, [CODE])
 
@@ -63,7 +67,9 @@ def test_what_was_recorded_sent_back_or_left_out_does_not_open() -> None:
         here, there = pair()
         first, _, third = (here.seal(text) for text in (b"one", b"two", b"three"))
         assert there.open(first) == b"one"
-        second = {"again": first, "left out": third, "sent back": there.seal(b"two")}.get(wrong) or pair()[0].seal(b"two")
+        second = {"again": first, "left out": third, "sent back": there.seal(b"two")}.get(wrong) or pair()[0].seal(
+            b"two"
+        )
         with pytest.raises(Forged):
             there.open(second)
     caller = Caller(LANGUAGE, CODE)

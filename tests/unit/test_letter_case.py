@@ -21,7 +21,13 @@ from tests.unit.scheduler.test_schedule import actions
 
 def test_each_name_is_found_in_whatever_letters() -> None:
     ports = ByNodeName({"Node1": "7", "node2": "8", "NODE2": "9"})
-    assert (ports["node1"], ports.get("NODE1"), ports.get("node3"), "nOdE1" in ports, "node3" in ports) == ("7", "7", None, True, False)
+    assert (ports["node1"], ports.get("NODE1"), ports.get("node3"), "nOdE1" in ports, "node3" in ports) == (
+        "7",
+        "7",
+        None,
+        True,
+        False,
+    )
     assert (ports["node2"], ports["NODE2"], sorted(ports)) == ("8", "9", ["NODE2", "Node1", "node2"])
     for copied in (copy.deepcopy(ports), pickle.loads(pickle.dumps(ports))):
         assert copied == ports and copied["node1"] == "7"

@@ -11,8 +11,15 @@ from pathlib import Path
 import pytest
 
 SOURCE = Path(__file__).resolve().parents[2] / "src/quorate"
-LEFT_OUT = ("core", "model", "simulation", "lab")  # the first three touch no file or socket; the last makes machines for tests
-NAMES = re.compile(r"\.(replace|rename|link|move|fsync|fdatasync|readexactly|to_bytes|decode_answer|AnswerGiven|AnswerQuery)\(")
+LEFT_OUT = (
+    "core",
+    "model",
+    "simulation",
+    "lab",
+)  # the first three touch no file or socket; the last makes machines for tests
+NAMES = re.compile(
+    r"\.(replace|rename|link|move|fsync|fdatasync|readexactly|to_bytes|decode_answer|AnswerGiven|AnswerQuery)\("
+)
 
 
 @dataclass(frozen=True)
@@ -38,9 +45,16 @@ JOBS = {
             "tools/server.py": "a socket",
             **dict.fromkeys(
                 (
-                    "host/engine/corosync_process.py", "host/manager/storage.py", "host/remote/container.py", "host/update/packages.py",
-                    "third_party/witness/record.py", "store/files.py", "tools/changes/leave.py", "tools/enrolment/join.py",
-                    "tools/migration/steps.py", "tools/store/administration.py",
+                    "host/engine/corosync_process.py",
+                    "host/manager/storage.py",
+                    "host/remote/container.py",
+                    "host/update/packages.py",
+                    "third_party/witness/record.py",
+                    "store/files.py",
+                    "tools/changes/leave.py",
+                    "tools/enrolment/join.py",
+                    "tools/migration/steps.py",
+                    "tools/store/administration.py",
                 ),
                 "gives another name to what was there before",
             ),
@@ -55,7 +69,10 @@ JOBS = {
             "tools/backends/offline.py": "writes a user's CIB_file in place, so that it keeps its owner and its links",
             **dict.fromkeys(
                 (
-                    "host/alerts/journal.py", "host/manager/recorder.py", "host/manager/storage.py", "third_party/witness/record.py",
+                    "host/alerts/journal.py",
+                    "host/manager/recorder.py",
+                    "host/manager/storage.py",
+                    "third_party/witness/record.py",
                     "store/files.py",
                 ),
                 "a journal, which grows at its end",
@@ -93,7 +110,7 @@ JOBS = {
         "protocol.AnswerGiven(serial=1, token=token)",
         {"host/alerts/answering.py": "the way", "host/alerts/command.py": "`quorate answer`, without HTTP"},
     ),
-}  # fmt: skip
+}
 
 
 def calls(source: str) -> set[str]:
@@ -101,8 +118,16 @@ def calls(source: str) -> set[str]:
     one of `NAMES`: to parse all files would take seconds."""
     if not NAMES.search(source):
         return set()
-    found = (node for node in ast.walk(ast.parse(source)) if isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute))
-    return {f"{ast.unparse(call.func)}/{len(call.args) + len(call.keywords)}" for call in found if call.args or call.keywords}
+    found = (
+        node
+        for node in ast.walk(ast.parse(source))
+        if isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute)
+    )
+    return {
+        f"{ast.unparse(call.func)}/{len(call.args) + len(call.keywords)}"
+        for call in found
+        if call.args or call.keywords
+    }
 
 
 @functools.cache

@@ -20,9 +20,24 @@ from tests.waiting import PATIENCE_SECONDS
 
 TOP = Path(__file__).resolve().parents[2]
 BIN = Path(sys.executable).parent
-ROOMS = ("src", "agents", "scripts", "packages", "systemd", "tests/machines", "bench", "examples")  # tests start what they test
-OF_THE_CHECKOUT = ("bench", "packages", "tests")  # these modules are not installed: `make` takes them from where it stands
-START = re.compile(r"""python[0-9.]*[)}"']*\s+(-\w+)\s+([\w.$({]*)""", re.IGNORECASE)  # in the text of a shell, a unit or a Makefile
+ROOMS = (
+    "src",
+    "agents",
+    "scripts",
+    "packages",
+    "systemd",
+    "tests/machines",
+    "bench",
+    "examples",
+)  # tests start what they test
+OF_THE_CHECKOUT = (
+    "bench",
+    "packages",
+    "tests",
+)  # these modules are not installed: `make` takes them from where it stands
+START = re.compile(
+    r"""python[0-9.]*[)}"']*\s+(-\w+)\s+([\w.$({]*)""", re.IGNORECASE
+)  # in the text of a shell, a unit or a Makefile
 LEAVES_OUT = re.compile(r"-\w*[IP]")
 
 
@@ -60,7 +75,11 @@ def careless_in_python(source: str) -> Iterator[str]:
         words = node.elts if isinstance(node, ast.List | ast.Tuple) else node.args if isinstance(node, ast.Call) else []
         for word, following in zip(words, words[1:], strict=False):
             is_option = isinstance(following, ast.Constant) and re.match(r"-\w", str(following.value))
-            if is_option and ast.unparse(word) == "sys.executable" and not LEAVES_OUT.match(str(ast.literal_eval(following))):
+            if (
+                is_option
+                and ast.unparse(word) == "sys.executable"
+                and not LEAVES_OUT.match(str(ast.literal_eval(following)))
+            ):
                 yield ast.unparse(node)
 
 
@@ -81,10 +100,14 @@ def test_every_start_of_python_leaves_the_present_directory_out() -> None:
 
 def test_a_careless_start_is_found() -> None:
     """So the test above cannot pass by looking at nothing."""
-    assert list(careless('exec "$here/python3" -m quorate.command run')) and list(careless("$(PYTHON) -m quorate.model.options"))
+    assert list(careless('exec "$here/python3" -m quorate.command run')) and list(
+        careless("$(PYTHON) -m quorate.model.options")
+    )
     assert not list(careless("exec python3 -EPm quorate.tools.cli")) and not list(careless("$(PYTHON) -m bench"))
     assert list(careless_in_python('import sys\nrun([sys.executable, "-m", "quorate.command"])'))
-    assert list(careless_in_python('start(sys.executable, "-c", "1")')) and list(careless_in_python('boot = "exec /x/python -m a"'))
+    assert list(careless_in_python('start(sys.executable, "-c", "1")')) and list(
+        careless_in_python('boot = "exec /x/python -m a"')
+    )
     assert not list(careless_in_python('"""`python -m a`"""\nrun([sys.executable, "-IBS", here])'))
 
 
@@ -98,11 +121,19 @@ def shared(tmp_path: Path) -> Path:
 
 
 @pytest.mark.parametrize("path", [None, ":/opt/lib", "."], ids=["plain", "empty place", "dot"])
-@pytest.mark.parametrize("words", [["quorate", "--version"], ["crm", "cluster", "invite"], ["crm_mon", "-1"]], ids=" ".join)
+@pytest.mark.parametrize(
+    "words", [["quorate", "--version"], ["crm", "cluster", "invite"], ["crm_mon", "-1"]], ids=" ".join
+)
 def test_nothing_of_the_present_directory_runs(shared: Path, path: str | None, words: list[str]) -> None:
     environ = {name: value for name, value in os.environ.items() if not name.startswith(("PYTHON", "QUORATE", "CIB_"))}
-    environ |= {"QUORATE_CONFIG": str(shared / "none.toml"), "QUORATE_RUN": str(shared), **({} if path is None else {"PYTHONPATH": path})}
-    done = subprocess.run([BIN / words[0], *words[1:]], cwd=shared, env=environ, capture_output=True, text=True, timeout=PATIENCE_SECONDS)
+    environ |= {
+        "QUORATE_CONFIG": str(shared / "none.toml"),
+        "QUORATE_RUN": str(shared),
+        **({} if path is None else {"PYTHONPATH": path}),
+    }
+    done = subprocess.run(
+        [BIN / words[0], *words[1:]], cwd=shared, env=environ, capture_output=True, text=True, timeout=PATIENCE_SECONDS
+    )
     assert not (shared / "ran").exists(), (shared / "ran").read_text()
     assert "Traceback" not in done.stderr and (done.stdout or done.stderr)
 
@@ -122,5 +153,11 @@ def test_the_launcher_finds_the_version_that_has_the_modules(tmp_path: Path) -> 
     (tmp_path / "path/python3.99").write_text('#!/bin/sh\necho "$@"\n')
     (tmp_path / "path/python3.99").chmod(0o755)
     environ = {"PATH": f"{tmp_path}/path:{os.environ['PATH']}"}
-    done = subprocess.run([tmp_path / "bin/quorate", "check", "a b"], env=environ, capture_output=True, text=True, timeout=PATIENCE_SECONDS)
+    done = subprocess.run(
+        [tmp_path / "bin/quorate", "check", "a b"],
+        env=environ,
+        capture_output=True,
+        text=True,
+        timeout=PATIENCE_SECONDS,
+    )
     assert done.stdout == f"-EP {tmp_path}/bin/quorate check a b\n"

@@ -17,8 +17,15 @@ LIVE, OTHER = "tests/cluster/test_order.py", "tests/unit/test_find.py"
 
 def test_what_shares_a_cluster_runs_in_one_process() -> None:
     name = "tests/cluster/test_faults.py"
-    assert together(f"{name}::test_a[heartbeat]") == together(f"{name}::test_b[2-heartbeat]") == together(f"{name}::test_c") == name
-    assert together(f"{name}::test_a[corosync]") == together(f"{name}::test_b[corosync-serving]") == f"{name} on Corosync"
+    assert (
+        together(f"{name}::test_a[heartbeat]")
+        == together(f"{name}::test_b[2-heartbeat]")
+        == together(f"{name}::test_c")
+        == name
+    )
+    assert (
+        together(f"{name}::test_a[corosync]") == together(f"{name}::test_b[corosync-serving]") == f"{name} on Corosync"
+    )
     assert together("tests/contract/test_groups.py::test_a[corosync]") == "tests/contract/test_groups.py"
 
 
@@ -26,15 +33,15 @@ def test_long_files_are_there() -> None:
     assert [name for name in LONG if not (ROOT / name).exists()] == []
 
 
-@pytest.mark.parametrize(
-    ("worker", "taken"), [("computes", [OTHER, LONG[0], LIVE]), ("waits", [LONG[0], LIVE, OTHER])]
-)
+@pytest.mark.parametrize(("worker", "taken"), [("computes", [OTHER, LONG[0], LIVE]), ("waits", [LONG[0], LIVE, OTHER])])
 def test_each_process_takes_its_own_kind_first_and_the_longest_of_it(
     worker: str, taken: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("os.cpu_count", lambda: 1)
     found: list[str] = []
-    monkeypatch.setattr(LoadScopeScheduling, "_assign_work_unit", lambda self, node: found.append(self.workqueue.popitem(last=False)[0]))
+    monkeypatch.setattr(
+        LoadScopeScheduling, "_assign_work_unit", lambda self, node: found.append(self.workqueue.popitem(last=False)[0])
+    )
     sharing = Sharing(mock.Mock(getvalue=lambda name: ["popen"]), mock.Mock())
     sharing.assigned_work = OrderedDict.fromkeys(("computes", "waits"))  # type: ignore[assignment]
     sharing.workqueue = OrderedDict.fromkeys((LIVE, LONG[0], OTHER))  # type: ignore[assignment]

@@ -24,7 +24,12 @@ UMASKS = (0o000, 0o022, 0o077)
 
 def run(umask: int, *words: str, **environ: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
-        [sys.executable, "-m", *words], umask=umask, env=os.environ | environ, capture_output=True, text=True, timeout=PATIENCE_SECONDS
+        [sys.executable, "-m", *words],
+        umask=umask,
+        env=os.environ | environ,
+        capture_output=True,
+        text=True,
+        timeout=PATIENCE_SECONDS,
     )
 
 
@@ -35,12 +40,24 @@ def modes(top: Path) -> Mapping[str, int]:
 @pytest.mark.parametrize("umask", UMASKS)
 def test_the_first_files_of_a_node(tmp_path: Path, umask: int) -> None:
     config = {"QUORATE_CONFIG": str(tmp_path / "etc/quorate/quorate.toml")}
-    places = ["--key-file", f"{tmp_path}/etc/quorate/authkey", "--state-dir", f"{tmp_path}/lib", "--run-dir", f"{tmp_path}/run"]
+    places = [
+        "--key-file",
+        f"{tmp_path}/etc/quorate/authkey",
+        "--state-dir",
+        f"{tmp_path}/lib",
+        "--run-dir",
+        f"{tmp_path}/run",
+    ]
     nodes = ["--cluster", "c", "--node", "n1=127.0.0.1", "--node", "n2=127.0.0.2", "--this", "n1"]
     assert run(umask, "quorate.command", "keygen", f"{tmp_path}/etc/quorate/authkey").returncode == 0
     made = run(umask, "quorate.command", "init", *nodes, *places, **config)
     assert made.returncode == 0, made.stderr
-    assert modes(tmp_path) == {"etc": 0o755, "etc/quorate": 0o755, "etc/quorate/quorate.toml": 0o644, "etc/quorate/authkey": 0o600}
+    assert modes(tmp_path) == {
+        "etc": 0o755,
+        "etc/quorate": 0o755,
+        "etc/quorate/quorate.toml": 0o644,
+        "etc/quorate/authkey": 0o600,
+    }
 
 
 @pytest.mark.parametrize("umask", UMASKS)
@@ -62,7 +79,12 @@ def test_copies_of_the_configuration_are_private(tmp_path: Path, umask: int) -> 
     environ = {"CIB_file": str(cib), "CIB_shadow_dir": str(shadows), "HOME": str(tmp_path)}
     assert run(umask, "quorate.tools.cli", "crm_shadow", "--batch", "--create", "one", **environ).returncode == 0
     assert run(umask, "quorate.tools.cli", "crm", "cib", "import", str(cib), "two", **environ).returncode == 0
-    assert run(umask, "quorate.tools.cli", "crm_mon", "-1", "--output-as=html", f"--output-to={tmp_path}/page", **environ).returncode == 0
+    assert (
+        run(
+            umask, "quorate.tools.cli", "crm_mon", "-1", "--output-as=html", f"--output-to={tmp_path}/page", **environ
+        ).returncode
+        == 0
+    )
     found = modes(tmp_path)
     assert found["shadows/shadow.one"] == found["shadows/shadow.two"] == 0o600
     assert found["shadows"] == 0o750 & ~umask and found["page"] == 0o644 & ~umask
@@ -92,7 +114,13 @@ def test_the_tool_server_leaves_files_to_callers_with_a_umask_of_their_own(tmp_p
                 assert server.poll() is None
             for umask, mode in ((0o000, 0o644), (0o077, 0o600)):
                 page = tmp_path / f"page{umask}"
-                subprocess.run([client, "-1", f"--output-to={page}"], env=environ, umask=umask, check=True, timeout=PATIENCE_SECONDS)
+                subprocess.run(
+                    [client, "-1", f"--output-to={page}"],
+                    env=environ,
+                    umask=umask,
+                    check=True,
+                    timeout=PATIENCE_SECONDS,
+                )
                 assert stat.S_IMODE(page.stat().st_mode) == mode
         finally:
             server.terminate()
@@ -100,8 +128,13 @@ def test_the_tool_server_leaves_files_to_callers_with_a_umask_of_their_own(tmp_p
 
 @pytest.mark.parametrize(
     ("words", "writes"),
-    [("crm configure save a", True), ("crm_mon -1 -h a", True), ("crm_verify -LS a", True),
-     ("crm_resource -l", False), ("crm_mon -1", False)],
+    [
+        ("crm configure save a", True),
+        ("crm_mon -1 -h a", True),
+        ("crm_verify -LS a", True),
+        ("crm_resource -l", False),
+        ("crm_mon -1", False),
+    ],
 )
 def test_which_calls_write_files(words: str, writes: bool) -> None:
     name, *args = words.split()
@@ -111,7 +144,12 @@ def test_which_calls_write_files(words: str, writes: bool) -> None:
 def test_who_may_write_what_names_roots_commands(tmp_path: Path) -> None:
     path = tmp_path / "quorate.toml"
     path.write_text("")
-    for mode, said in ((0o644, ""), (0o600, ""), (0o666, "can be written by everybody"), (0o646, "can be written by everybody")):
+    for mode, said in (
+        (0o644, ""),
+        (0o600, ""),
+        (0o666, "can be written by everybody"),
+        (0o646, "can be written by everybody"),
+    ):
         path.chmod(mode)
         assert in_words(check.open_to_others(path)) == said
     tmp_path.chmod(0o777)

@@ -76,7 +76,10 @@ def test_files_of_root_are_read_by_a_right_that_access_does_not_know(
 
 
 def test_services_have_the_directories_that_they_use() -> None:
-    for name, directory in (("quorate-arbiter", config.STATE_DIR_DEFAULT), ("quorate-witness", witness_config.STATE_DIR_DEFAULT)):
+    for name, directory in (
+        ("quorate-arbiter", config.STATE_DIR_DEFAULT),
+        ("quorate-witness", witness_config.STATE_DIR_DEFAULT),
+    ):
         text = next(unit for unit in UNITS if unit.stem == name).read_text()
         assert f"StateDirectory={Path(directory).name}\n" in text and "RuntimeDirectoryPreserve=yes\n" in text
     text = next(unit for unit in UNITS if unit.stem == "quorate-arbiter").read_text()

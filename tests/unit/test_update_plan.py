@@ -39,7 +39,9 @@ def service(id: str, agent: str = "Dummy") -> str:
     return build.primitive(id, agent=f"ocf:heartbeat:{agent}")
 
 
-def cluster(resources: str, running: dict[str, dict[str, str]], constraints: str = "", scores: tuple[str, ...] = ()) -> Cib:
+def cluster(
+    resources: str, running: dict[str, dict[str, str]], constraints: str = "", scores: tuple[str, ...] = ()
+) -> Cib:
     """`running`: by node, the last operation of each resource. `scores`: nodes on which `db` may be promoted."""
     states = ""
     for i, name in enumerate(NAMES, 1):
@@ -49,34 +51,49 @@ def cluster(resources: str, running: dict[str, dict[str, str]], constraints: str
             'transition-key="1:1:0:u"/></lrm_resource>'
             for id, operation in running.get(name, {}).items()
         )
-        score = f'<instance_attributes id="a{i}"><nvpair id="s{i}" name="master-db" value="10"/></instance_attributes>' * (name in scores)
+        score = (
+            f'<instance_attributes id="a{i}"><nvpair id="s{i}" name="master-db" value="10"/></instance_attributes>'
+            * (name in scores)
+        )
         states += (
             f'<node_state id="{i}" uname="{name}" in_ccm="true" crmd="online" join="member" expected="member">'
             f'<transient_attributes id="{i}">{score}</transient_attributes><lrm><lrm_resources>{history}</lrm_resources></lrm></node_state>'
         )
     nodes = "".join(f'<node id="{i}" uname="{name}"/>' for i, name in enumerate(NAMES, 1))
     header = build.VALIDATED | {"have-quorum": "1"}
-    return build.cib(resources, constraints, options={"stonith-enabled": "false"}, nodes=nodes, status=states, header=header)
+    return build.cib(
+        resources, constraints, options={"stonith-enabled": "false"}, nodes=nodes, status=states, header=header
+    )
 
 
 def ban(resource: str, *nodes: str) -> str:
-    return "".join(f'<rsc_location id="{resource}-{node}" rsc="{resource}" node="{node}" score="-INFINITY"/>' for node in nodes)
+    return "".join(
+        f'<rsc_location id="{resource}-{node}" rsc="{resource}" node="{node}" score="-INFINITY"/>' for node in nodes
+    )
 
 
 def test_idle_nodes_come_first_and_try_one_service_of_each_kind() -> None:
     running = {"n1": dict.fromkeys(("one", "two", "web"), "start")}
     cib = cluster(service("one") + service("two") + service("web", "apache"), running, ban("web", "n3"))
-    run = UpdateRun(id="r", by="root", began_at=NOW, turns=tuple(Turn(node=name) for name in NAMES), options=Options(hold_after=1))
+    run = UpdateRun(
+        id="r", by="root", began_at=NOW, turns=tuple(Turn(node=name) for name in NAMES), options=Options(hold_after=1)
+    )
     plan = planned(run, dict.fromkeys(NAMES, Survey(manager="apt", count=20)), STATUS, cib, SETTINGS, NOW)
     assert [(turn.node, turn.trials) for turn in plan.turns] == [("n3", ("one",)), ("n2", ("web",)), ("n1", ())]
     lines = list(text.of_plan(plan, None, is_verbose=False))
-    assert not plan.objections and "   meanwhile ALL services stop if n1 or n2 fails" in lines and "cannot bear a failure" in lines[-1]
+    assert (
+        not plan.objections
+        and "   meanwhile ALL services stop if n1 or n2 fails" in lines
+        and "cannot bear a failure" in lines[-1]
+    )
 
 
 def test_a_service_without_a_second_node() -> None:
     cib = cluster(service("one"), {"n1": {"one": "start"}}, ban("one", "n2", "n3"))
     assert "one can run on no other node than n1" in in_words(against_leaving(cib, STATUS, SETTINGS, "n1", NOW, ()))
-    assert not against_leaving(cib, STATUS, SETTINGS, "n1", NOW, ("one",)) and not against_leaving(cib, STATUS, SETTINGS, "n2", NOW, ())
+    assert not against_leaving(cib, STATUS, SETTINGS, "n1", NOW, ("one",)) and not against_leaving(
+        cib, STATUS, SETTINGS, "n2", NOW, ()
+    )
 
 
 @pytest.mark.parametrize(("scores", "is_refused"), [(("n1",), True), (("n1", "n2"), False)])
@@ -84,7 +101,9 @@ def test_a_database_whose_replica_is_not_ready(scores: tuple[str, ...], is_refus
     meta = '<meta_attributes id="m"><nvpair id="p" name="promotable" value="true"/></meta_attributes>'
     clone = f'<clone id="ms">{meta}{service("db")}</clone>'
     cib = cluster(clone, {"n1": {"db": "promote"}, "n2": {"db": "start"}, "n3": {"db": "start"}}, scores=scores)
-    assert ("ms can be promoted on no other node" in in_words(against_leaving(cib, STATUS, SETTINGS, "n1", NOW, ()))) == is_refused
+    assert (
+        "ms can be promoted on no other node" in in_words(against_leaving(cib, STATUS, SETTINGS, "n1", NOW, ()))
+    ) == is_refused
 
 
 @pytest.mark.parametrize(
@@ -109,6 +128,11 @@ def test_the_simulator_plays_the_plan_from_where_the_services_are() -> None:
     plan = planned(run, dict.fromkeys(NAMES, Survey(manager="apt", count=1)), STATUS, cib, SETTINGS, NOW)
     prediction = predicted(Inputs(settings=SETTINGS, cib=cib), plan, NOW)
     assert not prediction.problem
-    assert [(move.node, move.origin, move.target) for move in prediction.moves] == [("n1", ("n2",), ("n1",)), ("", ("n1",), ("n2",))]
+    assert [(move.node, move.origin, move.target) for move in prediction.moves] == [
+        ("n1", ("n2",), ("n1",)),
+        ("", ("n1",), ("n2",)),
+    ]
     last = [line for line in text.of_plan(plan, prediction, is_verbose=False) if line.startswith("At the end")]
-    assert re.fullmatch(r"At the end one moves from n1 to n2, away for about [\d.]+ s \(its time-outs allow 40 s\)", last[0])
+    assert re.fullmatch(
+        r"At the end one moves from n1 to n2, away for about [\d.]+ s \(its time-outs allow 40 s\)", last[0]
+    )

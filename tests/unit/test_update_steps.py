@@ -26,13 +26,29 @@ WITHOUT_N3 = {"n1": "a", "n2": "b"}
 
 def at(step: UpdateStep, **changes: Any) -> UpdateRun:
     """It is the turn of n2."""
-    is_touched = step in (UpdateStep.INSTALLING, UpdateStep.CHECKING, UpdateStep.RETURNING, UpdateStep.WATCHING, UpdateStep.STOPPED)
+    is_touched = step in (
+        UpdateStep.INSTALLING,
+        UpdateStep.CHECKING,
+        UpdateStep.RETURNING,
+        UpdateStep.WATCHING,
+        UpdateStep.STOPPED,
+    )
     turns = (Turn(node="n2", trials=("web",), is_suspect=is_touched), Turn(node="n3"), Turn(node="n1"))
     emptied = "n2" if step in (UpdateStep.EMPTYING, UpdateStep.INSTALLING, UpdateStep.CHECKING) else ""
     run = UpdateRun(
-        id="r", by="root", began_at=1, turns=turns, step=step, order=7, node="n2", emptied=emptied, boots=BOOTS, serving=("web",),
-        is_agreed=True, is_fetched=True,
-    )  # fmt: skip
+        id="r",
+        by="root",
+        began_at=1,
+        turns=turns,
+        step=step,
+        order=7,
+        node="n2",
+        emptied=emptied,
+        boots=BOOTS,
+        serving=("web",),
+        is_agreed=True,
+        is_fetched=True,
+    )
     return replace(run, **changes)
 
 
@@ -55,11 +71,21 @@ def wished(run: UpdateRun | None, verb: Any, **seen: Any) -> Any:
     [
         (UpdateStep.FETCHING, {"waited_s": 91}, "the updater of n2 does not answer", ""),
         (UpdateStep.WAITING, {"failures": (("n1", "web"),)}, "web has failed on n1", ""),
-        (UpdateStep.CLEARING, {"words": told("failed", problem="web has no other node")}, "n2: web has no other node", ""),
+        (
+            UpdateStep.CLEARING,
+            {"words": told("failed", problem="web has no other node")},
+            "n2: web has no other node",
+            "",
+        ),
         (UpdateStep.EMPTYING, {"boots": WITHOUT_N3}, "n3 is not in the cluster", ""),
         (UpdateStep.EMPTYING, {"active": {}}, "web did not start on another node than n2", ""),
         (UpdateStep.EMPTYING, {"is_maintained": True}, "maintenance mode", ""),
-        (UpdateStep.INSTALLING, {"words": told("failed", problem="a script")}, "the update of n2 has failed: a script", "n2"),
+        (
+            UpdateStep.INSTALLING,
+            {"words": told("failed", problem="a script")},
+            "the update of n2 has failed: a script",
+            "n2",
+        ),
         (UpdateStep.INSTALLING, {"waited_s": 1801}, "n2 is not back after 1800 s", "n2"),
         (UpdateStep.CHECKING, {"boots": {**BOOTS, "n2": "new"}}, "n2 was lost after its update", "n2"),
         (UpdateStep.RETURNING, {"failures": (("n2", "web"),)}, "web has failed on n2 after its update", "n2"),
@@ -153,8 +179,6 @@ def test_every_step_has_its_words(language: str) -> None:
     assert len({in_words(standing(at(step, stops=("why",))), language) for step in UpdateStep}) == len(UpdateStep)
 
 
-# ---- the updater ------------------------------------------------------------------------------------------------------
-
 SURVEYED = UpdateJob(key="r/1", run="r", boot_id="b", survey=Survey(manager="apt"))
 
 
@@ -179,7 +203,10 @@ def test_the_updater_leaves_installs_reboots_and_joins() -> None:
 
 @pytest.mark.parametrize("boot_id", ["b", "new"])
 def test_the_updater_repeats_no_installation_by_itself(boot_id: str) -> None:
-    updater, seen = Updater("n2", boot_id, replace(SURVEYED, key="r/7", task=Task.INSTALL)), seen_at(at(UpdateStep.INSTALLING))
+    updater, seen = (
+        Updater("n2", boot_id, replace(SURVEYED, key="r/7", task=Task.INSTALL)),
+        seen_at(at(UpdateStep.INSTALLING)),
+    )
     assert updater.due(seen) is Task.JOIN
     updater.done(Task.JOIN, TaskResult())
     assert updater.due(seen) is None and updater.job.outcome == "interrupted"
@@ -190,8 +217,6 @@ def test_the_updater_skips_a_void_order(changes: dict[str, Any]) -> None:
     updater = Updater("n2", "b", SURVEYED)
     assert updater.due(seen_at(at(UpdateStep.INSTALLING, **changes))) is None and updater.job.outcome == "skipped"
 
-
-# ---- in the CIB -------------------------------------------------------------------------------------------------------
 
 _STATE = '<node_state id="{0}" uname="n{0}" in_ccm="true" crmd="online" join="member" expected="member"/>'
 CIB = f"""<cib validate-with="pacemaker-3.9" admin_epoch="0" epoch="1" num_updates="0" have-quorum="1"><configuration><crm_config>

@@ -16,7 +16,9 @@ SECTOR = 512  # the unit of the kernel and of md, whatever the disk has
 
 MD_MAGIC = 0xA92B4EFC
 MD_ROLE_MAX = 0xFF00  # above are spares, broken disks and journals
-MD_PLAIN = 0x01 | 0x02 | 0x08 | 0x40 | 0x400 | 0x800  # bitmap, rebuilt disk, bad blocks, partial parity log: the kernel alone looks at them
+MD_PLAIN = (
+    0x01 | 0x02 | 0x08 | 0x40 | 0x400 | 0x800
+)  # bitmap, rebuilt disk, bad blocks, partial parity log: the kernel alone looks at them
 HEAD_BYTES = 4096
 
 LVM_LABEL, LVM_TYPE, LVM_AREA = b"LABELONE", b"LVM2 001", b" LVM2 x[5A%r0N*>"
@@ -57,9 +59,6 @@ def read(path: str, offset: int, length: int) -> bytes:
         return os.pread(file, length, offset)
     finally:
         os.close(file)
-
-
-# ---- disks --------------------------------------------------------------------------------------------------------------
 
 
 def kernel_name(path: str) -> str:
@@ -144,9 +143,6 @@ def can_run(level: int) -> bool:
     return f"[raid{level}]" in word(f"{PROC}/mdstat").partition("\n")[0]
 
 
-# ---- the array ------------------------------------------------------------------------------------------------------------
-
-
 def volume_name(device: str) -> str:
     """What device-mapper calls dm-3."""
     return word(f"{SYS}/class/block/{device}/dm/name")
@@ -162,7 +158,9 @@ class Array:
         self.exists = self.state not in ("", "clear")
         entries = listing(f"{self._home}/md") if self.exists else []
         self.members = {
-            each.removeprefix("dev-"): word(f"{self._home}/md/{each}/state").split(",") for each in entries if each.startswith("dev-")
+            each.removeprefix("dev-"): word(f"{self._home}/md/{each}/state").split(",")
+            for each in entries
+            if each.startswith("dev-")
         }
         self.volumes = listing(f"{self._home}/holders") if self.exists else []
         self.missing = int(word(f"{self._home}/md/degraded") or 0) if self.exists else 0
@@ -172,7 +170,9 @@ class Array:
     def is_broken(self) -> bool:
         """More disks are lost than it can do without."""
         level = word(f"{self._home}/md/level")
-        least = self.size - REDUNDANCY[level] if level in REDUNDANCY else 1 if level == "raid1" else (self.size + 1) // 2
+        least = (
+            self.size - REDUNDANCY[level] if level in REDUNDANCY else 1 if level == "raid1" else (self.size + 1) // 2
+        )
         return self.state == "broken" or sum("in_sync" in words for words in self.members.values()) < least
 
     @property
@@ -233,9 +233,6 @@ class Array:
                 file.write(mode)
 
 
-# ---- its volume group ------------------------------------------------------------------------------------------------------
-
-
 class Group:
     """`owner`: LVM's system ID, "" for none. `has_volumes`: whether there is anything to activate. `text`: all that LVM has written."""
 
@@ -259,7 +256,9 @@ def group_on(path: str) -> Group | None:
 
 def _metadata_area(head: bytes, start: int) -> int:
     """Two lists of (offset, size) end with zeros: first the data, then the metadata."""
-    places = [struct.unpack_from("<QQ", head, at)[0] for at in range(start + 40, min(start + 40 + 16 * 8, len(head) - 15), 16)]
+    places = [
+        struct.unpack_from("<QQ", head, at)[0] for at in range(start + 40, min(start + 40 + 16 * 8, len(head) - 15), 16)
+    ]
     return places[places.index(0) + 1] if 0 in places[:-1] else 0
 
 
@@ -275,9 +274,6 @@ def _group_in(path: str, area: int) -> Group | None:
     if len(text) < length:
         text += read(path, area + AREA_HEADER_BYTES, length - len(text))
     return Group(text.decode(errors="replace"))
-
-
-# ---- the journal's mirror --------------------------------------------------------------------------------------------------
 
 
 def mirror(device: str) -> dict[str, str] | None:

@@ -43,7 +43,10 @@ class Rights:
         if self._members is None:
             members = {key_of(self.cluster, node): node for node in run("crm_node", "-p").split()}
             if self.own not in members:
-                raise Failure(GENERIC, "the cluster does not say who is up (crm_node -p), so no disk of another controller is taken")
+                raise Failure(
+                    GENERIC,
+                    "the cluster does not say who is up (crm_node -p), so no disk of another controller is taken",
+                )
             self._members = members
         return self._members.get(key, "")
 
@@ -65,7 +68,9 @@ class Claim:
             except DiskError:
                 continue  # a disk of the machine's own, or a broken one
         if not found:
-            raise Failure(GENERIC, "this controller sees no disk that can be reserved: are the shelf and its cables in order?")
+            raise Failure(
+                GENERIC, "this controller sees no disk that can be reserved: are the shelf and its cables in order?"
+            )
         return found
 
     def start(self) -> int:
@@ -74,7 +79,9 @@ class Claim:
         if dead != rights.own:
             taken = [path for path, holder in holders.items() if holder == dead]
             if taken and rights.member(dead):
-                raise Failure(GENERIC, f"{self.home} is up and has reserved {taken[0]}: its disks are taken only when it is gone")
+                raise Failure(
+                    GENERIC, f"{self.home} is up and has reserved {taken[0]}: its disks are taken only when it is gone"
+                )
         self._marker.write(taken)
         refused = ""
         for path in taken:  # all that can be had, whatever one of them says

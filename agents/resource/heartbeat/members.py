@@ -45,11 +45,16 @@ def examine(
     if not disks:
         raise Failure(GENERIC, f"no disk of {array} is here and answers: are the shelf and its cables in order?")
     if not found:
-        raise Failure(GENERIC, f"there is no array on the disks of {array}: create it with mdadm --create{_told(_called(array), named)}")
+        raise Failure(
+            GENERIC,
+            f"there is no array on the disks of {array}: create it with mdadm --create{_told(_called(array), named)}",
+        )
     latest = max(found, key=lambda name: found[name].events)
     for name, block in found.items():
         if block.uuid != found[latest].uuid:
-            raise Failure(GENERIC, f"{disks[latest]} and {disks[name]} belong to two arrays that are both called {array}")
+            raise Failure(
+                GENERIC, f"{disks[latest]} and {disks[name]} belong to two arrays that are both called {array}"
+            )
     newest = found[latest]
     places = newest.places - {block.place for block in found.values() if not block.is_older_than(newest)}
     for path, block in _same_array(newest).items() if places else ():
@@ -65,11 +70,15 @@ def examine(
         raise next(iter(refused.values()))
     for path, failure in refused.items():
         tell(f"{failure}; {array} is whole without {path}")
-    members = {name: block for name, block in found.items() if places or block.place is None or not block.is_older_than(newest)}
+    members = {
+        name: block for name, block in found.items() if places or block.place is None or not block.is_older_than(newest)
+    }
     return members, not places, others
 
 
-def examine_disk(array: str, name: str, path: str, rights: Rights, former: str = "") -> tuple[Superblock | None, set[int]]:
+def examine_disk(
+    array: str, name: str, path: str, rights: Rights, former: str = ""
+) -> tuple[Superblock | None, set[int]]:
     """What array it is of, and the keys that may be taken. Raises Failure, and Silent for a broken disk."""
     _check_kind(name, path)
     if (user := user_of(path, name)) not in ("", array):
@@ -99,10 +108,9 @@ def _check_kind(name: str, path: str) -> None:
     if kind(name) == "partition":
         raise Failure(CONFIGURED, f"{path} is a partition; a reservation is for a whole disk, so name that")
     if kind(name) == "dm":
-        raise Failure(CONFIGURED, f"{path} is a device-mapper device, which has no reservation of its own; name the disk below it")
-
-
-# ---- the configuration follows the array ----------------------------------------------------------------------------------
+        raise Failure(
+            CONFIGURED, f"{path} is a device-mapper device, which has no reservation of its own; name the disk below it"
+        )
 
 
 def follow(array: Array, disks: dict[str, str], absent: list[str], taken: list[str], tried: Marker) -> None:
@@ -121,11 +129,23 @@ def follow(array: Array, disks: dict[str, str], absent: list[str], taken: list[s
         return
     tried.write([str(clock())])
     named = [*disks.values(), *absent]
-    names = {name: disks.get(name) or common_name(name, named) for name in [*(each for each in disks if each in own), *own]}
+    names = {
+        name: disks.get(name) or common_name(name, named) for name in [*(each for each in disks if each in own), *own]
+    }
     if nameless := [name for name, path in names.items() if not path]:
-        tell(f"{array.name} has the disk {nameless[0]}, which has no name beside those in disks=; it is found by the array's identity")
+        tell(
+            f"{array.name} has the disk {nameless[0]}, which has no name beside those in disks=; it is found by the array's identity"
+        )
         return
-    command = ["crm_resource", "--resource", resource, "--set-parameter", "disks", "--parameter-value", " ".join(names.values())]
+    command = [
+        "crm_resource",
+        "--resource",
+        resource,
+        "--set-parameter",
+        "disks",
+        "--parameter-value",
+        " ".join(names.values()),
+    ]
     try:
         run(*command)
     except Failure as failure:
@@ -141,9 +161,6 @@ def record_copying(array: Array) -> None:
             array.count_up()
     except (OSError, StopIteration) as error:  # the next monitor tries again
         tell(f"the disks of {array.name} do not say yet that one of them is being copied: {error}")
-
-
-# ---- disks that nobody has named ------------------------------------------------------------------------------------------
 
 
 def _superblocks() -> dict[str, Superblock]:

@@ -30,7 +30,7 @@ def meta(name: str, default: str = "") -> str:
 
 
 def resource_name() -> str:
-    """"" for an agent that somebody has called by hand."""
+    """ "" for an agent that somebody has called by hand."""
     return os.environ.get("OCF_RESOURCE_INSTANCE", "").partition(":")[0]
 
 

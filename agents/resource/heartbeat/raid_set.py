@@ -64,7 +64,9 @@ class RaidSet:
     def __init__(self, name: str, paths: list[str], journal: str, old_name: str = "") -> None:
         self.name, self.path, self.journal, self.old_name = name, device(name), journal, old_name
         self._marker = Marker(f"makeRAID-{name}")
-        self._former = Marker(f"makeRAID-{name}-former")  # whose system ID the volume group has until a monitor changes it
+        self._former = Marker(
+            f"makeRAID-{name}-former"
+        )  # whose system ID the volume group has until a monitor changes it
         self._alone = Marker(f"makeRAID-{name}-alone")  # the other controller's copy of the journal is known as old
         self._followed = Marker(f"makeRAID-{name}-disks")  # when disks= was to be written anew
         self._rebuilt = Marker(f"makeRAID-{name}-rebuilt")  # when a rebuild ends, as it was told
@@ -88,8 +90,6 @@ class RaidSet:
         members = array.members if array else {}
         taken = {name: path for path in self._marker.names if (name := kernel_name(path))}
         return {name: device(name) for name, state in members.items() if "journal" not in state} | taken | self.disks
-
-    # ---- start --------------------------------------------------------------------------------------------------------
 
     def start(self) -> int:
         if self._array() is not None:
@@ -152,7 +152,9 @@ class RaidSet:
     def _assemble(self, found: dict[str, Superblock], is_whole: bool) -> None:
         disks, versions = [device(name) for name in found], {block.version for block in found.values()}
         is_named = all(block.is_of(self.name) for block in found.values())
-        is_plain = is_named and not self.journal and len(versions) == 1 and all(block.is_plain for block in found.values())
+        is_plain = (
+            is_named and not self.journal and len(versions) == 1 and all(block.is_plain for block in found.values())
+        )
         if not is_plain or not short_ways.assemble(self.name, versions.pop(), disks):
             self._assemble_by_command(disks, [] if is_whole else ["--run"], [] if is_named else self._naming())
         try:
@@ -244,8 +246,6 @@ class RaidSet:
         settings = f"activation {{ udev_rules=0 monitoring=0 }}{others}"
         return [command, "--quiet", "--devices", self.path, "--config", settings, *words]
 
-    # ---- stop ---------------------------------------------------------------------------------------------------------
-
     def stop(self) -> int:
         disks = self._all_disks(self._array())
         self._disassemble()
@@ -300,8 +300,6 @@ class RaidSet:
             raise Failure(GENERIC, f"no reservation of {self.name} can be given up: {silent}")
         self._marker.remove()
 
-    # ---- monitor ------------------------------------------------------------------------------------------------------
-
     def monitor(self, only_look: bool = False) -> int:
         """`only_look`: a probe, which changes nothing."""
         array = self._array()
@@ -321,7 +319,9 @@ class RaidSet:
             raise Failure(GENERIC, f"{self.name} has lost more disks than it can do without")
         group = self._group()
         if group.owner != system_id() and not self._is_being_taken(group, only_look):
-            raise Failure(GENERIC, f"the volume group {group.name} belongs to {group.owner or 'nobody'}, not to {system_id()}")
+            raise Failure(
+                GENERIC, f"the volume group {group.name} belongs to {group.owner or 'nobody'}, not to {system_id()}"
+            )
         if group.has_volumes and not array.volumes:
             raise Failure(GENERIC, f"the volumes of {group.name} are not active")
         if not only_look:
@@ -401,8 +401,12 @@ class RaidSet:
     def _copying(self, array: Array) -> list[str]:
         """What md does for long although no disk is missing."""
         if array.is_growing:
-            risk = "" if array.bears_a_crash else "; meanwhile it cannot bear the loss of both a disk and its controller"
-            return [f"it grows{self._end_of_rebuild(array)}{risk}; if no command waits for the end, type: quorate storage grow {self.name}"]
+            risk = (
+                "" if array.bears_a_crash else "; meanwhile it cannot bear the loss of both a disk and its controller"
+            )
+            return [
+                f"it grows{self._end_of_rebuild(array)}{risk}; if no command waits for the end, type: quorate storage grow {self.name}"
+            ]
         old = [self.disks.get(name) or device(name) for name in array.copied]
         return [f"{', '.join(old)} is being copied{self._end_of_rebuild(array)}: leave it in its place"] if old else []
 
@@ -429,7 +433,9 @@ class RaidSet:
             array.set_write_back(is_mirrored and not array.missing)
         except OSError as error:
             if not is_mirrored:
-                raise Failure(GENERIC, f"the write cache has one good copy only, and cannot be switched off: {error.strerror}") from None
+                raise Failure(
+                    GENERIC, f"the write cache has one good copy only, and cannot be switched off: {error.strerror}"
+                ) from None
             return [f"its write cache cannot be switched on: {error.strerror}"]
         if is_mirrored:
             self._alone.remove()
@@ -439,9 +445,11 @@ class RaidSet:
                 self._alone.write([])
             except (OSError, StopIteration) as error:  # the next monitor tries again
                 tell(f"the other controller's copy of the journal is not marked as old: {error}")
-        return [] if is_mirrored else [f"its write cache is off, because the copies of the journal are {state or 'unknown'}"]
-
-    # ---- before there is a set ----------------------------------------------------------------------------------------
+        return (
+            []
+            if is_mirrored
+            else [f"its write cache is off, because the copies of the journal are {state or 'unknown'}"]
+        )
 
     def validate(self) -> int:
         """What a start needs on this controller; the disks may be empty still."""
@@ -449,18 +457,31 @@ class RaidSet:
             if not has_command(command):
                 raise Failure(INSTALLED, f"{command} is not installed: install the package that holds it")
         if self.absent:
-            raise Failure(INSTALLED, f"there is no disk {self.absent[0]} here: both controllers must see every disk of {self.name}")
+            raise Failure(
+                INSTALLED,
+                f"there is no disk {self.absent[0]} here: both controllers must see every disk of {self.name}",
+            )
         rights = Rights()
-        blocks = [members.examine_disk(self.name, name, path, rights, self.old_name)[0] for name, path in self.disks.items()]
+        blocks = [
+            members.examine_disk(self.name, name, path, rights, self.old_name)[0] for name, path in self.disks.items()
+        ]
         sizes = {name: sectors(name) for name in self.disks}
-        needed = max((block.start + block.size for block in blocks if block), default=int(max(sizes.values()) * (1 - SIZES_APART)))
+        needed = max(
+            (block.start + block.size for block in blocks if block),
+            default=int(max(sizes.values()) * (1 - SIZES_APART)),
+        )
         for name, size in sizes.items():
             if size < needed:
-                raise Failure(CONFIGURED, f"{self.disks[name]} has {size >> 11} MiB, and {self.name} needs {needed >> 11} MiB on each disk")
+                raise Failure(
+                    CONFIGURED,
+                    f"{self.disks[name]} has {size >> 11} MiB, and {self.name} needs {needed >> 11} MiB on each disk",
+                )
         found = run("lvm", "systemid").partition(":")[2].strip()
         if found != system_id():
             advice = 'write global { system_id_source = "uname" } into /etc/lvm/lvmlocal.conf'
-            raise Failure(INSTALLED, f"LVM's system ID is {found or 'not set'} here, and must be {system_id()}: {advice}")
+            raise Failure(
+                INSTALLED, f"LVM's system ID is {found or 'not set'} here, and must be {system_id()}: {advice}"
+            )
         return SUCCESS
 
 

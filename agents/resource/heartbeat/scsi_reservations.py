@@ -20,7 +20,10 @@ from zlib import crc32
 SG_IO = 0x2285
 HEADER = "@iiBBHIPPPIIiPBBBBHHiII0P"  # sg_io_hdr
 TO_DISK, FROM_DISK = -2, -3
-TIMEOUT_MS = {FROM_DISK: 5_000, TO_DISK: 20_000}  # a disk answers at once, but first ends the commands of whom it cuts off
+TIMEOUT_MS = {
+    FROM_DISK: 5_000,
+    TO_DISK: 20_000,
+}  # a disk answers at once, but first ends the commands of whom it cuts off
 SENSE_BYTES = 64
 KEYS_MAX = 128  # what is read of a list; two controllers with one path each have two
 
@@ -88,8 +91,6 @@ class Disk:
     def __exit__(self, *_: object) -> None:
         os.close(self._file)
 
-    # ---- reading ------------------------------------------------------------------------------------------------------
-
     def holder(self) -> int | None:
         """The key of the reservation, whatever its type; None: there is none."""
         answer = self._read(READ_RESERVATION, 24)
@@ -102,8 +103,6 @@ class Disk:
         (length,) = struct.unpack_from(">4xI", answer)
         count = min(length // 8, KEYS_MAX)
         return list(struct.unpack_from(f">8x{count}Q", answer))
-
-    # ---- writing ------------------------------------------------------------------------------------------------------
 
     def claim(self, own: int, others: set[int] | None = None) -> None:
         """Reserve it. `others`: keys whose right may be taken for it; the caller knows that their controllers are gone. Raises Refused."""
@@ -136,8 +135,6 @@ class Disk:
             self._write(PREEMPT, own, own)
             self._write(REGISTER, own, 0)
 
-    # ---- one command --------------------------------------------------------------------------------------------------
-
     def _read(self, action: int, length: int) -> bytes:
         return self._ask(struct.pack(">BB5xHx", RESERVE_IN, action, length), bytes(length), FROM_DISK)
 
@@ -169,7 +166,18 @@ class Disk:
         """SCSI status, sense (key, code, qualifier), data."""
         buffers = array("B", command), array("B", data), array("B", bytes(SENSE_BYTES))
         (command_at, _), (data_at, size), (sense_at, _) = (each.buffer_info() for each in buffers)
-        given = ord("S"), direction, len(command), SENSE_BYTES, 0, size, data_at, command_at, sense_at, TIMEOUT_MS[direction]
+        given = (
+            ord("S"),
+            direction,
+            len(command),
+            SENSE_BYTES,
+            0,
+            size,
+            data_at,
+            command_at,
+            sense_at,
+            TIMEOUT_MS[direction],
+        )
         header = bytearray(struct.pack(HEADER, *given, *[0] * 12))
         try:
             ioctl(self._file, SG_IO, header, True)

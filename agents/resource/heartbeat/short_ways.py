@@ -26,18 +26,22 @@ NEW_ARRAY = "module/md_mod/parameters/new_array"
 BUSY_SECONDS = 0.5  # somebody looks at the device for a moment
 
 DEV_CREATE, DEV_REMOVE, DEV_SUSPEND, TABLE_LOAD = 3, 4, 6, 9
-_HEADER = struct.Struct("=IIIIIIiIIIQ128s129s7x")  # dm_ioctl: version, data_size, data_start, targets, opens, flags, event, pad, device
+_HEADER = struct.Struct(
+    "=IIIIIIiIIIQ128s129s7x"
+)  # dm_ioctl: version, data_size, data_start, targets, opens, flags, event, pad, device
 _TARGET = struct.Struct("=QQiI16s")  # dm_target_spec: start, length, status, next, type
 _REQUEST = 0xC000FD00 | _HEADER.size << 16
 _LEFT_ALONE = (0x01 | 0x02 | 0x40) << 16  # what LVM says to udev with udev_rules=0
 
 _TOKEN = re.compile(r'"(?:[^"\\]|\\.)*"|[{}\[\]=]|[^\s"{}\[\]=,#]+|#[^\n]*')
-_NAME = re.compile(r"(?!\.\.?$)[A-Za-z0-9+_.][A-Za-z0-9+_.-]{0,127}")  # of LVM: devices are called so, whoever has written the disk
-_WRITABLE = {"WRITE", "WRITE_LOCKED"}  # the second where the group has a system ID, which old versions of LVM do not know
+_NAME = re.compile(
+    r"(?!\.\.?$)[A-Za-z0-9+_.][A-Za-z0-9+_.-]{0,127}"
+)  # of LVM: devices are called so, whoever has written the disk
+_WRITABLE = {
+    "WRITE",
+    "WRITE_LOCKED",
+}  # the second where the group has a system ID, which old versions of LVM do not know
 _PLAIN = {"READ", "VISIBLE", "NOAUTOACTIVATE"}
-
-
-# ---- arrays -------------------------------------------------------------------------------------------------------------
 
 
 def assemble(name: str, version: int, members: list[str]) -> bool:
@@ -87,9 +91,6 @@ def stop(name: str) -> bool:
         time.sleep(0.02)
 
 
-# ---- volumes ------------------------------------------------------------------------------------------------------------
-
-
 class Volume:
     """`table`: (start, length, start on the disk), in sectors."""
 
@@ -109,12 +110,19 @@ def plain_volumes(text: str) -> list[Volume] | None:
         for each, volume in group.get("logical_volumes", {}).items():
             words = {*volume["status"], *volume["flags"]}
             pieces = [volume[f"segment{number}"] for number in range(1, int(volume["segment_count"]) + 1)]
-            is_plain = all((piece["type"], piece["stripe_count"], piece["stripes"][0]) == ("striped", "1", place) for piece in pieces)
+            is_plain = all(
+                (piece["type"], piece["stripe_count"], piece["stripes"][0]) == ("striped", "1", place)
+                for piece in pieces
+            )
             is_plain = is_plain and _NAME.fullmatch(name) is not None and _NAME.fullmatch(each) is not None
             if words - _WRITABLE - _PLAIN or not words & _WRITABLE or "VISIBLE" not in words or not is_plain:
                 return None
             table = [
-                (int(piece["start_extent"]) * size, int(piece["extent_count"]) * size, begin + int(piece["stripes"][1]) * size)
+                (
+                    int(piece["start_extent"]) * size,
+                    int(piece["extent_count"]) * size,
+                    begin + int(piece["stripes"][1]) * size,
+                )
                 for piece in pieces
             ]
             found.append(Volume(name, each, "LVM-" + (group["id"] + volume["id"]).replace("-", ""), table))
@@ -148,7 +156,9 @@ def activate(volumes: list[Volume], path: str) -> bool:
         for volume in volumes:
             device = _ask(DEV_CREATE, volume.device, identity=volume.identity)
             done.append(volume.device)
-            _ask(TABLE_LOAD, volume.device, table=[(start, length, f"{disk} {at}") for start, length, at in volume.table])
+            _ask(
+                TABLE_LOAD, volume.device, table=[(start, length, f"{disk} {at}") for start, length, at in volume.table]
+            )
             _ask(DEV_SUSPEND, volume.device, event=_LEFT_ALONE)  # without the flag for it: go on
             _name(volume, device)
     except OSError:
@@ -190,7 +200,9 @@ def free_name(group: str) -> None:
         os.rmdir(f"{block_devices.DEV}/{group}")
 
 
-def _ask(command: int, name: str, *, identity: str = "", event: int = 0, table: list[tuple[int, int, str]] | None = None) -> int:
+def _ask(
+    command: int, name: str, *, identity: str = "", event: int = 0, table: list[tuple[int, int, str]] | None = None
+) -> int:
     """The device's number, where the kernel tells it."""
     data = b""
     for start, length, text in table or []:
@@ -198,7 +210,23 @@ def _ask(command: int, name: str, *, identity: str = "", event: int = 0, table: 
         size = (_TARGET.size + len(words) + 7) & ~7
         data += (_TARGET.pack(start, length, 0, size, b"linear") + words).ljust(size, b"\0")
     buffer = bytearray(_HEADER.size + max(len(data), 4096))
-    _HEADER.pack_into(buffer, 0, 4, 0, 0, len(buffer), _HEADER.size, len(table or []), 0, 0, event, 0, 0, name.encode(), identity.encode())
+    _HEADER.pack_into(
+        buffer,
+        0,
+        4,
+        0,
+        0,
+        len(buffer),
+        _HEADER.size,
+        len(table or []),
+        0,
+        0,
+        event,
+        0,
+        0,
+        name.encode(),
+        identity.encode(),
+    )
     buffer[_HEADER.size : _HEADER.size + len(data)] = data
     control = os.open(f"{block_devices.DEV}/mapper/control", os.O_RDWR | os.O_CLOEXEC)
     try:

@@ -24,7 +24,10 @@ CLIENT_PORT, INNER_PORT = 3260, 3261
 TARGET = "iqn.2003-01.org.linux-iscsi"
 TARGET_CHARS_MAX = 223
 ANSWER_BYTES_MAX = 65_536
-SECRET_CHARS_MIN, SECRET_CHARS_MAX = 12, 255  # fewer than 12 are too few for CHAP (RFC 7143), more do not fit into the kernel
+SECRET_CHARS_MIN, SECRET_CHARS_MAX = (
+    12,
+    255,
+)  # fewer than 12 are too few for CHAP (RFC 7143), more do not fit into the kernel
 HIDDEN = "lrm://"  # what the CIB has in place of a password that cibsecret keeps
 CLIENTS_MAX = 256
 PROGRAMS = ("dmsetup", "iscsiadm", "modprobe", "quorate")
@@ -152,9 +155,6 @@ def meta(name, default=""):
     return parameter("CRM_meta_" + name, default)
 
 
-# ---- what is configured ------------------------------------------------------------------------------------------------
-
-
 def named(name, pattern, what, default=""):
     value = parameter(name, default)
     if not value:
@@ -224,7 +224,12 @@ def others(raid):
     }
     if parameter("known_as"):  # the keeper of an earlier release does not know it
         found["known_as"] = named("known_as", r"[A-Za-z][A-Za-z0-9_-]{0,64}", "a letter, then letters, digits, _ and -")
-    if named("strict_names", r"(?i:true|yes|on|1|false|no|off|0)", "true or false", "false").lower() in ("true", "yes", "on", "1"):
+    if named("strict_names", r"(?i:true|yes|on|1|false|no|off|0)", "true or false", "false").lower() in (
+        "true",
+        "yes",
+        "on",
+        "1",
+    ):
         found["strict_names"] = True
     inner = addresses("inner", INNER_PORT)
     if any(len(each) != 1 for each in inner.values()) or len(inner) == 1:
@@ -232,7 +237,9 @@ def others(raid):
     found["inner"] = {node: each[0] for node, each in inner.items()}
     outer = {each for portals in found["portals"].values() for each in portals}
     if twice := outer & set(found["inner"].values()):
-        raise Failure(CONFIGURED, f"{min(twice)} is in portals and in inner: clients and controllers need different ones")
+        raise Failure(
+            CONFIGURED, f"{min(twice)} is in portals and in inner: clients and controllers need different ones"
+        )
     return found
 
 
@@ -241,14 +248,19 @@ def access():
     clients, user, password = parameter("clients").replace(",", " ").split(), parameter("user"), parameter("password")
     for client in clients:
         if not re.fullmatch(r"(iqn|eui|naa)\.[a-z0-9.:-]{1,219}", client.lower()):
-            raise Failure(CONFIGURED, f"clients: {client!r} is no iSCSI name; a client has its name in /etc/iscsi/initiatorname.iscsi")
+            raise Failure(
+                CONFIGURED,
+                f"clients: {client!r} is no iSCSI name; a client has its name in /etc/iscsi/initiatorname.iscsi",
+            )
     if len(clients) > CLIENTS_MAX:
         raise Failure(CONFIGURED, f"clients: {len(clients)} names, and {CLIENTS_MAX} are the most")
     if bool(user) != bool(password):
         raise Failure(CONFIGURED, "user and password belong together: give both, or none")
     if user and not re.fullmatch(r"[!-~]{1,255}", user) or user == "NULL":
         raise Failure(CONFIGURED, f"user={user!r}: letters, digits and signs without blanks, 255 at most")
-    is_elsewhere = password == HIDDEN and sys.argv[1:2] == ["validate-all"]  # a check of the configuration does not see it
+    is_elsewhere = password == HIDDEN and sys.argv[1:2] == [
+        "validate-all"
+    ]  # a check of the configuration does not see it
     if password and not is_elsewhere and not re.fullmatch(rf"[!-~]{{{SECRET_CHARS_MIN},{SECRET_CHARS_MAX}}}", password):
         told = f"letters, digits and signs without blanks, {SECRET_CHARS_MIN} to {SECRET_CHARS_MAX}"
         raise Failure(CONFIGURED, f"the password for CHAP must have {told}")
@@ -263,9 +275,6 @@ def node_name():
     except (OSError, subprocess.TimeoutExpired):
         return os.uname().nodename
     return done.stdout.strip() or os.uname().nodename
-
-
-# ---- the keeper --------------------------------------------------------------------------------------------------------
 
 
 def socket_path():
@@ -299,7 +308,9 @@ def connect(deadline):
         except OSError as error:
             connection.close()
             if time.clock_gettime(time.CLOCK_BOOTTIME) > deadline:
-                raise Failure(GENERIC, f"the keeper of the fronts does not answer at {socket_path()}: {error.strerror}") from None
+                raise Failure(
+                    GENERIC, f"the keeper of the fronts does not answer at {socket_path()}: {error.strerror}"
+                ) from None
         start_keeper()
         time.sleep(0.05)
 
@@ -311,7 +322,9 @@ def start_keeper():
         raise Failure(INSTALLED, "the command `quorate` is not in PATH")
     kept = ("PATH", "QUORATE_CONFIG", "QUORATE_RUN", "LANG")
     environment = {name: os.environ[name] for name in kept if name in os.environ}
-    done = subprocess.run([program, "fronts"], stdin=subprocess.DEVNULL, capture_output=True, text=True, env=environment, check=False)
+    done = subprocess.run(
+        [program, "fronts"], stdin=subprocess.DEVNULL, capture_output=True, text=True, env=environment, check=False
+    )
     if done.returncode:
         raise Failure(GENERIC, f"`quorate fronts` failed: {' '.join(done.stderr.split()) or done.returncode}")
 
@@ -347,9 +360,6 @@ def read(answer):
         raise Failure(GENERIC, "the keeper of the fronts ended before it had answered") from None
 
 
-# ---- actions -----------------------------------------------------------------------------------------------------------
-
-
 def validate(found):
     for program in PROGRAMS:
         if shutil.which(program) is None:
@@ -361,9 +371,15 @@ def act(action, found):
     if action == "start":
         validate(found)
         if not meta("promoted_max") and not meta("master_max"):
-            raise Failure(CONFIGURED, "run it as a promotable clone: crm configure clone NAME RESOURCE meta promotable=true notify=true")
+            raise Failure(
+                CONFIGURED,
+                "run it as a promotable clone: crm configure clone NAME RESOURCE meta promotable=true notify=true",
+            )
         if meta("notify", "false").lower() not in ("true", "yes", "on", "1"):
-            raise Failure(CONFIGURED, "the clone needs the meta attribute notify=true: the controllers hold and go on by notifications")
+            raise Failure(
+                CONFIGURED,
+                "the clone needs the meta attribute notify=true: the controllers hold and go on by notifications",
+            )
     elif not os.path.exists(socket_path()) and not is_there(found):
         return {"monitor": NOT_RUNNING, "stop": SUCCESS, "notify": SUCCESS}.get(action, NOT_RUNNING)
     if action == "reload-agent":

@@ -20,7 +20,9 @@ STORE = "--store"
 @click.argument("arguments", nargs=-1, type=click.UNPROCESSED)
 def simulate(arguments: tuple[str, ...]) -> None:
     """Run simulated clusters with random faults, in virtual time. The same seed gives the same run."""
-    gc.set_threshold(50_000, 20, 50)  # a tenth of the time: a simulated cluster is many objects, and few of them are in cycles
+    gc.set_threshold(
+        50_000, 20, 50
+    )  # a tenth of the time: a simulated cluster is many objects, and few of them are in cycles
     if DAILY in arguments:
         from quorate.simulation.daily import campaign as daily
 

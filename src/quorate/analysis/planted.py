@@ -62,10 +62,11 @@ def every_write_counts() -> list[Any]:
 @bug("an agent that sets an attribute to the value that it has makes a new plan", "writing-agent")
 def same_attribute_counts() -> list[Any]:
     original = log._attribute
-    return [mock.patch.object(log, "_attribute", lambda *arguments: msgspec.structs.replace(original(*arguments), changed=True))]
-
-
-# ---- what others write, as they spell it --------------------------------------------------------------------------------
+    return [
+        mock.patch.object(
+            log, "_attribute", lambda *arguments: msgspec.structs.replace(original(*arguments), changed=True)
+        )
+    ]
 
 
 @bug("of several orders in one call of crm_ticket the last one counts", "booth")
@@ -102,25 +103,36 @@ def ban_minds_letters() -> list[Any]:
 
 @bug("a ban with a date that cannot be read holds on every node", "unreadable-ban")
 def unreadable_date_bans() -> list[Any]:
-    return [mock.patch.object(locations, "evaluate_rule", lambda rule, given: evaluate_rule(rule, given) or bool(given.problems))]
-
-
-# ---- drills ---------------------------------------------------------------------------------------------------------------
+    return [
+        mock.patch.object(
+            locations, "evaluate_rule", lambda rule, given: evaluate_rule(rule, given) or bool(given.problems)
+        )
+    ]
 
 
 @bug("the DC does not look again when the time of a rule comes", "left-drill", "plain")
 def dates_not_awaited() -> list[Any]:
-    return [mock.patch.object(scheduler_runs.Recheck, "is_due", lambda self, now, wall: bool(self.end and now >= self.end))]
+    return [
+        mock.patch.object(scheduler_runs.Recheck, "is_due", lambda self, now, wall: bool(self.end and now >= self.end))
+    ]
 
 
 @bug("a drill has a way there, and none back", "left-drill", "plain")
 def no_way_back() -> list[Any]:
-    return [mock.patch.object(drill_scenarios, "detour", lambda *given, turn, end, **more: detour(*given, turn=turn, end=turn, **more))]
+    return [
+        mock.patch.object(
+            drill_scenarios, "detour", lambda *given, turn, end, **more: detour(*given, turn=turn, end=turn, **more)
+        )
+    ]
 
 
 @bug("the way there has no end", "left-drill", "plain")
 def drill_without_end() -> list[Any]:
-    return [mock.patch.object(drill_scenarios, "detour", lambda *given, turn, end, **more: detour(*given, turn=end, end=end + 1, **more))]
+    return [
+        mock.patch.object(
+            drill_scenarios, "detour", lambda *given, turn, end, **more: detour(*given, turn=end, end=end + 1, **more)
+        )
+    ]
 
 
 @bug("a hard drill has only the way back, so a home that boots at once gets the service", "left-drill", "plain")
@@ -134,9 +146,6 @@ def hard_drill_stays() -> list[Any]:
 @bug("a hard drill moves the service before the power is cut", "left-drill", "plain")
 def hard_drill_moves_first() -> list[Any]:
     return [mock.patch.object(drill_scenarios, "detour", lambda *given, mark, **times: detour(*given, **times))]
-
-
-# ---- updates ------------------------------------------------------------------------------------------------------------
 
 
 @bug("an updater acts on a step that is not committed", "update", "plain")
@@ -177,10 +186,11 @@ def update_sees_no_failure() -> list[Any]:
 
 @bug("a node reboots when any node has its turn", "reboots-at-once", "plain")
 def reboot_out_of_turn() -> list[Any]:
-    return [mock.patch.object(updater.Updater, "may_reboot", lambda self, seen: seen is not None and seen.updates.rebooting is not None)]
-
-
-# ---- what runs is forgotten ---------------------------------------------------------------------------------------------
+    return [
+        mock.patch.object(
+            updater.Updater, "may_reboot", lambda self, seen: seen is not None and seen.updates.rebooting is not None
+        )
+    ]
 
 
 @bug("who leaves cleanly counts as empty, whatever runs there", "maintenance-ends-too-early unmanaged-upgrade")
@@ -188,7 +198,10 @@ def leaver_is_empty() -> list[Any]:
     return [mock.patch.object(log, "held", lambda cib, node: ())]
 
 
-@bug("who is reloaded counts as one whose manager was killed: what runs there is shown as stopped until it was looked for", "reload")
+@bug(
+    "who is reloaded counts as one whose manager was killed: what runs there is shown as stopped until it was looked for",
+    "reload",
+)
 def reload_forgets() -> list[Any]:
     return [mock.patch.object(establish, "is_replaced", lambda cib, node: False)]
 
@@ -216,7 +229,11 @@ def status_of_the_backup() -> list[Any]:
     return [mock.patch.object(guard, "brings_a_status", lambda operation: False)]
 
 
-@bug("with the history of a primitive that of the instances goes, into which it was cloned", "clone-the-running refresh", "chain")
+@bug(
+    "with the history of a primitive that of the instances goes, into which it was cloned",
+    "clone-the-running refresh",
+    "chain",
+)
 def instances_forgotten() -> list[Any]:
     def concerns(self: HistoryCleared, resource: str) -> bool:
         return self.resource in (None, resource, resource.rpartition(":")[0])
@@ -234,9 +251,6 @@ def failed_probe_condemns() -> list[Any]:
     return [mock.patch.object(unseen, "marks_of", lambda cib, entry, counts: {})]
 
 
-# ---- order and notifications --------------------------------------------------------------------------------------------
-
-
 @bug("what may run where its agent only fails is waited for without an end", "never-ready", "plain")
 def waits_for_the_agent() -> list[Any]:
     return [mock.patch.object(pipeline, "give_up_waiting", lambda ws: None)]
@@ -247,7 +261,9 @@ def starts_despite_doubt() -> list[Any]:
     return [mock.patch.object(doubts, "tightened_holds", lambda ws, graph: {})]
 
 
-@bug("a node stays in doubt about a service for ever, as long as the service runs elsewhere", "started-at-boot", "plain")
+@bug(
+    "a node stays in doubt about a service for ever, as long as the service runs elsewhere", "started-at-boot", "plain"
+)
 def doubt_never_ends() -> list[Any]:
     return [mock.patch.object(doubts, "PATIENCE", 1_000)]
 
@@ -279,10 +295,9 @@ def nobody_tells_it() -> list[Any]:
     return [mock.patch.object(firing, "belated", lambda *known: iter(()))]
 
 
-# ---- options and commands -----------------------------------------------------------------------------------------------
-
-
-@bug("the controller reads for itself whether there is fencing: a word that it does not know is no", "power cut misspell")
+@bug(
+    "the controller reads for itself whether there is fencing: a word that it does not know is no", "power cut misspell"
+)
 def option_read_twice() -> list[Any]:
     original = Controller.options
 
@@ -299,7 +314,11 @@ def members_left_out() -> list[Any]:
     return [mock.patch.object(parameters, "_targets", lambda element, name, kind, verb: [(element, "")])]
 
 
-@bug("cleanup forgets the failure, and the monitor that goes on failing tells it again", "blocked-until-cleanup", "blocking")
+@bug(
+    "cleanup forgets the failure, and the monitor that goes on failing tells it again",
+    "blocked-until-cleanup",
+    "blocking",
+)
 def cleanup_leaves_it_failing() -> list[Any]:
     return [mock.patch.object(resource_changes, "_failing", lambda *asked: [])]
 
@@ -318,10 +337,11 @@ def reload_of_what_cannot() -> list[Any]:
     return [mock.patch.object(results, "read_facts", read_facts), mock.patch.object(results, "outcome", told)]
 
 
-# ---- time ---------------------------------------------------------------------------------------------------------------
-
-
-@bug("the cluster looks again in the second before a failure expires, and then not for a quarter of an hour", "fails-everywhere", "strict")
+@bug(
+    "the cluster looks again in the second before a failure expires, and then not for a quarter of an hour",
+    "fails-everywhere",
+    "strict",
+)
 def looks_too_early() -> list[Any]:
     original = WorkingSet.recheck
     return [mock.patch.object(WorkingSet, "recheck", lambda self, at: original(self, None if at is None else at - 1))]
@@ -342,7 +362,9 @@ def engine_not_awaited() -> list[Any]:
     return [mock.patch.object(EngineRestarts, "look", lambda self, presences, patience_ns, now: None)]
 
 
-@bug("what is ordered behind a lost node's services is stopped while its fencing is held back", "restart-engine", "chain")
+@bug(
+    "what is ordered behind a lost node's services is stopped while its fencing is held back", "restart-engine", "chain"
+)
 def stops_before_fencing() -> list[Any]:
     return [mock.patch.object(Absence, "_now_spared", lambda self, situation, now, state: frozenset())]
 
@@ -355,7 +377,9 @@ def no_head_start() -> list[Any]:
 @bug("the serving node waits for its next turn after one refused order", "refused-fencing", "plain")
 def no_retry_in_turn() -> list[Any]:
     original = Turns.wait_ns
-    return [mock.patch.object(Turns, "wait_ns", lambda self, now: original(msgspec.structs.replace(self, open_ns=0), now))]
+    return [
+        mock.patch.object(Turns, "wait_ns", lambda self, now: original(msgspec.structs.replace(self, open_ns=0), now))
+    ]
 
 
 @bug("what has failed is tried as if for the first time", "stubborn")
@@ -368,9 +392,6 @@ def each_failure_is_new() -> list[Any]:
             self._backoff.forget(HistoryCleared(request="", node=None, resource=None))
 
     return [mock.patch.object(Controller, "_count", count)]
-
-
-# ---- what keeps nodes apart -----------------------------------------------------------------------------------------------
 
 
 @bug("without any defence all is started that can be", "without-defence")
@@ -388,9 +409,6 @@ def feigned_fencing_counts() -> list[Any]:
     return [mock.patch.object(plan, "is_proof", lambda devices, cib, node: True)]
 
 
-# ---- remote nodes -----------------------------------------------------------------------------------------------------------
-
-
 @bug("a remote node that is lost counts as fenced before it is", "remote-cut", "remote")
 def remote_needs_no_fencing() -> list[Any]:
     original = Firing._fence
@@ -404,7 +422,11 @@ def remote_needs_no_fencing() -> list[Any]:
     return [mock.patch.object(Firing, "_fence", fence)]
 
 
-@bug("of two nodes that lose each other, what runs on a remote node or in a guest counts for none", "remote-decides", "remote plain")
+@bug(
+    "of two nodes that lose each other, what runs on a remote node or in a guest counts for none",
+    "remote-decides",
+    "remote plain",
+)
 def guests_do_not_count() -> list[Any]:
     return [mock.patch.object(last_owners, "remote_names", lambda cib: ())]
 
@@ -422,9 +444,6 @@ def remote_decides_privacy() -> list[Any]:
 @bug("nobody calls a remote node that was rebooted", "remote-reboot", "remote")
 def remote_not_called() -> list[Any]:
     return [mock.patch.object(Absent, "_look", lambda self, now, cib: [])]
-
-
-# ---- bundles ----------------------------------------------------------------------------------------------------------------
 
 
 @bug("a container whose daemon is silent counts as stopped, and nobody stops it", "bundle-container-hangs")

@@ -21,7 +21,9 @@ from quorate.tools.invocation import Invocation
 def _explain(call: Invocation) -> int:
     """Run `quorate explain RESOURCE --json`."""
     (resource,) = call.args
-    call.print(explain.answer(explain.read_cib(call, None), call.now(), resource, None, True, explain.standstill(call, None)))
+    call.print(
+        explain.answer(explain.read_cib(call, None), call.now(), resource, None, True, explain.standstill(call, None))
+    )
     return 0
 
 
@@ -69,7 +71,13 @@ def crm(cluster: SimulatedCluster, node: str, text: str, program: str = "crm") -
     said = io.StringIO()
     wall = float(cluster.nodes[node].wall)
     call = Invocation(
-        name=program, args=text.split(), out=said, err=said, user="root", wall=lambda: wall, wire=SimulatedWire(cluster, node),
+        name=program,
+        args=text.split(),
+        out=said,
+        err=said,
+        user="root",
+        wall=lambda: wall,
+        wire=SimulatedWire(cluster, node),
         asks_agents=False,
     )
     try:

@@ -65,9 +65,15 @@ class ProgramResult(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def run(
-    argv: Sequence[str], *, loads: Iterable[str] = (), sandbox: Sandbox | None = None, environ: Mapping[str, str] | None = None,
-    stdin: bytes = b"", seconds: float = SECONDS, bytes_max: int | None = BYTES_MAX,
-) -> ProgramResult:  # fmt: skip
+    argv: Sequence[str],
+    *,
+    loads: Iterable[str] = (),
+    sandbox: Sandbox | None = None,
+    environ: Mapping[str, str] | None = None,
+    stdin: bytes = b"",
+    seconds: float = SECONDS,
+    bytes_max: int | None = BYTES_MAX,
+) -> ProgramResult:
     """Run a program for a check. Raises NotChecked.
 
     `loads` names the configuration files, libraries and other programs that it may load or execute. Whatever belongs to a service needs a
@@ -82,7 +88,15 @@ def run(
     if sandbox is None:
         return _execute([program, *argv[1:]], variables, stdin, seconds, bytes_max)
     task = {"argv": [program, *argv[1:]], "environ": variables, "seconds": seconds, **msgspec.structs.asdict(sandbox)}
-    namespaces = ["--mount", "--ipc", "--pid", "--fork", "--kill-child", "--mount-proc", *(("--net",) if sandbox.has_own_network else ())]
+    namespaces = [
+        "--mount",
+        "--ipc",
+        "--pid",
+        "--fork",
+        "--kill-child",
+        "--mount-proc",
+        *(("--net",) if sandbox.has_own_network else ()),
+    ]
     command = ["unshare", *namespaces, "--propagation", "private", "--", sys.executable, "-IBS", sandbox_init.__file__]
     return _parse_answer(run(command, stdin=json.dumps(task).encode(), seconds=_SET_UP_SECONDS + seconds))
 
@@ -112,12 +126,18 @@ def _parse_answer(result: ProgramResult) -> ProgramResult:
     return ProgramResult(code=answer["code"], data=answer["output"].encode(), created=tuple(answer["created"]))
 
 
-def _execute(argv: list[str], environ: Mapping[str, str], stdin: bytes, seconds: float, bytes_max: int | None) -> ProgramResult:
+def _execute(
+    argv: list[str], environ: Mapping[str, str], stdin: bytes, seconds: float, bytes_max: int | None
+) -> ProgramResult:
     try:
         child = subprocess.Popen(
-            argv, stdin=subprocess.PIPE if stdin else subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=environ,
+            argv,
+            stdin=subprocess.PIPE if stdin else subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+            env=environ,
             start_new_session=True,
-        )  # fmt: skip
+        )
     except OSError as error:
         return ProgramResult(code=-1, errors=str(error.strerror))
     code: int | None = None

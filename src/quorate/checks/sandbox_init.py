@@ -36,11 +36,27 @@ TEMPORARY = "/tmp"  # noqa: S108 - only in this mount namespace
 TEXT_MAX = 64 * 1024
 CREATED_MAX = 50
 MOUNTS_MAX = 900  # each takes a file descriptor
-HIDDEN_KINDS = ("proc", "sysfs", "cgroup", "cgroup2", "nsfs", "autofs", "mqueue", "devpts", "rpc_pipefs", "nfsd", "fuse.lxcfs")
+HIDDEN_KINDS = (
+    "proc",
+    "sysfs",
+    "cgroup",
+    "cgroup2",
+    "nsfs",
+    "autofs",
+    "mqueue",
+    "devpts",
+    "rpc_pipefs",
+    "nfsd",
+    "fuse.lxcfs",
+)
 SIOCGIFFLAGS, SIOCSIFFLAGS, IFF_UP = 0x8913, 0x8914, 1
 MS_BIND, MS_REC = 4096, 16384
 KEPT_FLAGS = os.ST_NOSUID | os.ST_NODEV | os.ST_NOEXEC  # mount(2) has the same numbers for them
-MOUNT_SETATTR, MOUNT_ATTR_RDONLY, AT_RECURSIVE = 442, 1, 0x8000  # Linux 5.12; the number is the same on all architectures
+MOUNT_SETATTR, MOUNT_ATTR_RDONLY, AT_RECURSIVE = (
+    442,
+    1,
+    0x8000,
+)  # Linux 5.12; the number is the same on all architectures
 
 _libc = ctypes.CDLL(None, use_errno=True)
 
@@ -56,7 +72,13 @@ def _check(result: int, what: str) -> None:
 
 
 def mount(source: str, target: str, kind: str = "", flags: int = 0, options: str = "") -> None:
-    arguments = (os.fsencode(source), os.fsencode(target), kind.encode() or None, ctypes.c_ulong(flags), options.encode() or None)
+    arguments = (
+        os.fsencode(source),
+        os.fsencode(target),
+        kind.encode() or None,
+        ctypes.c_ulong(flags),
+        options.encode() or None,
+    )
     _check(_libc.mount(*arguments), f"mount on {target}")
 
 
@@ -68,14 +90,19 @@ def set_read_only(path: str, is_read_only: bool = True) -> None:
     """Change a mount and all mounts below it, in this namespace only."""
     attributes = (ctypes.c_uint64 * 4)(*((MOUNT_ATTR_RDONLY, 0) if is_read_only else (0, MOUNT_ATTR_RDONLY)), 0, 0)
     flags, size = ctypes.c_uint(AT_RECURSIVE if is_read_only else 0), ctypes.c_size_t(ctypes.sizeof(attributes))
-    _check(_libc.syscall(ctypes.c_long(MOUNT_SETATTR), ctypes.c_int(-1), os.fsencode(path), flags, attributes, size), f"remount {path}")
+    _check(
+        _libc.syscall(ctypes.c_long(MOUNT_SETATTR), ctypes.c_int(-1), os.fsencode(path), flags, attributes, size),
+        f"remount {path}",
+    )
 
 
 def parse_mounts(table: bytes) -> dict[str, str]:
     """Return the kind of file system at each mount point of a mountinfo table. Names are bytes, with octal escapes (proc(5))."""
     rows = (line.split(b" ") for line in table.split(b"\n") if line)
     return {
-        os.fsdecode(re.sub(rb"\\([0-7]{3})", lambda match: bytes([int(match[1], 8)]), row[4])): os.fsdecode(row[row.index(b"-", 6) + 1])
+        os.fsdecode(re.sub(rb"\\([0-7]{3})", lambda match: bytes([int(match[1], 8)]), row[4])): os.fsdecode(
+            row[row.index(b"-", 6) + 1]
+        )
         for row in rows
     }
 
@@ -85,7 +112,11 @@ def _places() -> dict[str, str]:
     with open("/proc/self/mountinfo", "rb") as file:
         mounts = parse_mounts(file.read())
     kinds = {entry.path: "" for entry in os.scandir("/") if entry.is_dir(follow_symlinks=False)} | mounts
-    places = [place for place, kind in kinds.items() if "/" + place.split("/")[1] not in ("/", *KERNEL) and kind not in HIDDEN_KINDS]
+    places = [
+        place
+        for place, kind in kinds.items()
+        if "/" + place.split("/")[1] not in ("/", *KERNEL) and kind not in HIDDEN_KINDS
+    ]
     if len(places) > MOUNTS_MAX:
         raise RefusedError(f"{len(places)} file systems are mounted")
     return {place: kinds[place] for place in sorted(places, key=lambda place: place.count("/"))}
@@ -96,8 +127,12 @@ def cover() -> list[tuple[str, str, str]]:
     sources = []
     for place, kind in _places().items():
         try:
-            source = f"/proc/self/fd/{os.open(place, os.O_PATH | os.O_NOFOLLOW)}"  # it stays valid when the place is covered
-            flags = os.ST_RDONLY if kind.startswith("fuse") else os.statvfs(source).f_flag  # a user's FUSE server may never answer
+            source = (
+                f"/proc/self/fd/{os.open(place, os.O_PATH | os.O_NOFOLLOW)}"  # it stays valid when the place is covered
+            )
+            flags = (
+                os.ST_RDONLY if kind.startswith("fuse") else os.statvfs(source).f_flag
+            )  # a user's FUSE server may never answer
         except OSError:
             continue  # it is gone or closed to root; the overlay above hides it, or it stays read-only
         sources.append((place, source, flags))
@@ -164,15 +199,25 @@ def perform(task: dict[str, Any]) -> tuple[int | None, str]:
     identity: dict[str, Any] = {}
     if task["user"]:
         user = pwd.getpwnam(task["user"])
-        identity = {"user": user.pw_uid, "group": user.pw_gid, "extra_groups": os.getgrouplist(user.pw_name, user.pw_gid)}
+        identity = {
+            "user": user.pw_uid,
+            "group": user.pw_gid,
+            "extra_groups": os.getgrouplist(user.pw_name, user.pw_gid),
+        }
     with tempfile.TemporaryFile(dir=TEMPORARY) as file:  # a child that stays behind would hold a pipe open
         if identity:
             os.fchown(file.fileno(), identity["user"], identity["group"])  # services open /dev/stderr by name
         try:
             child = subprocess.Popen(
-                task["argv"], env=task["environ"], cwd="/", stdin=subprocess.DEVNULL, stdout=file, stderr=subprocess.STDOUT,
-                start_new_session=True, **identity,
-            )  # fmt: skip
+                task["argv"],
+                env=task["environ"],
+                cwd="/",
+                stdin=subprocess.DEVNULL,
+                stdout=file,
+                stderr=subprocess.STDOUT,
+                start_new_session=True,
+                **identity,
+            )
         except OSError as error:
             return -1, f"{task['argv'][0]}: {error.strerror}"
         code = None

@@ -83,7 +83,9 @@ def _examine_path(path: str, trusted: frozenset[int]) -> Sentence | None:
                 status = os.lstat(entry)
             except (FileNotFoundError, NotADirectoryError):
                 return writer
-            if writer is not None and status.st_uid not in trusted:  # in a sticky directory, only the owner can replace an entry
+            if (
+                writer is not None and status.st_uid not in trusted
+            ):  # in a sticky directory, only the owner can replace an entry
                 return say("drill.owned-by", path=decode_name(entry), user=_user_name(status.st_uid))
             if not stat.S_ISLNK(status.st_mode):
                 current = entry
@@ -95,7 +97,9 @@ def _examine_path(path: str, trusted: frozenset[int]) -> Sentence | None:
             names += target.split("/")[::-1]
             current = "/" if target.startswith("/") else current
         status = os.lstat(current)
-        return None if stat.S_ISCHR(status.st_mode) and current == os.devnull else _examine_entry(current, status, trusted)
+        return (
+            None if stat.S_ISCHR(status.st_mode) and current == os.devnull else _examine_entry(current, status, trusted)
+        )
     except OSError as error:
         return say("drill.rights-unknown", path=decode_name(path), error=str(error.strerror))
 
@@ -127,7 +131,9 @@ def _group(gid: int) -> tuple[str, frozenset[int] | None]:
         group = grp.getgrgid(gid)
         with open("/etc/group", errors="replace") as file:
             is_local = any(line.startswith(f"{group.gr_name}:") for line in file)
-        members = {pwd.getpwnam(name).pw_uid for name in group.gr_mem} | {user.pw_uid for user in pwd.getpwall() if user.pw_gid == gid}
+        members = {pwd.getpwnam(name).pw_uid for name in group.gr_mem} | {
+            user.pw_uid for user in pwd.getpwall() if user.pw_gid == gid
+        }
     except (KeyError, OSError):
         return str(gid), None
     return decode_name(group.gr_name), frozenset(members) if is_local else None

@@ -32,22 +32,26 @@ class LiveCluster:
     None: they end with this process."""
 
     def __init__(
-        self, socket: Path, *, consoles: Mapping[str, str] | None = None, settings: Settings | None = None,
+        self,
+        socket: Path,
+        *,
+        consoles: Mapping[str, str] | None = None,
+        settings: Settings | None = None,
         store: StagedStore | None = None,
         workers: Workers | None = None,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._consoles = consoles or {}
         self._turn = asyncio.Event()
         self._turned_at = 0.0
         self._connection = ManagerConnection(socket, self._changed)
         self._viewer = StatusViewer(self._connection)
-        self._acts = Acts(self._viewer, Submitter(self._connection), settings, store or StagedStore(), workers or Workers())
+        self._acts = Acts(
+            self._viewer, Submitter(self._connection), settings, store or StagedStore(), workers or Workers()
+        )
 
     async def close(self) -> None:
         await self._acts.close()
         await self._connection.close()
-
-    # ---- reading ----------------------------------------------------------------------------------------------------
 
     async def reply(self) -> StatusReply:
         return await self._viewer.reply()
@@ -79,8 +83,6 @@ class LiveCluster:
         """The CIB as the visitor may see it, without the values of secrets."""
         return await self._viewer.read(who, "configuration", lambda seen: Masks().xml(seen.reply.cib or b""))
 
-    # ---- acting -----------------------------------------------------------------------------------------------------
-
     async def effects(self, who: Visitor, act: Act) -> Effects:
         return await self._acts.effects(who, act)
 
@@ -104,8 +106,6 @@ class LiveCluster:
 
     async def prove(self, who: Visitor, change: str = "") -> Proof:
         return await self._acts.prove(who, change)
-
-    # ---- following --------------------------------------------------------------------------------------------------
 
     def _changed(self) -> None:
         turn, self._turn, self._turned_at = self._turn, asyncio.Event(), seconds()
@@ -134,7 +134,9 @@ class LiveCluster:
 def _by_link(found: TimeLine) -> TimeLine:
     """The time line with only the answers that the link of an alert may give."""
     questions = (
-        msgspec.structs.replace(each, choices=tuple(choice for choice in each.choices if choice.word in ANSWERS_BY_LINK))
+        msgspec.structs.replace(
+            each, choices=tuple(choice for choice in each.choices if choice.word in ANSWERS_BY_LINK)
+        )
         for each in found.questions
     )
     return msgspec.structs.replace(found, questions=tuple(each for each in questions if each.choices))

@@ -81,30 +81,41 @@ class Console:
         """Log a problem with a file."""
         self._log.write("error", "internal-error", {"at": f"the console: {text}"})
 
-    # ---- what is served -----------------------------------------------------------------------------------------------
-
     def application(self, routes: list[BaseRoute]) -> Guard:
         """The guarded application. `routes` are those behind the door."""
-        own = listed_routes(access.CONSOLE, Role.AUTHENTICATED, entry_routes(self.entry, self._where.console / AUTHORITY_FILE))
+        own = listed_routes(
+            access.CONSOLE, Role.AUTHENTICATED, entry_routes(self.entry, self._where.console / AUTHORITY_FILE)
+        )
         handlers = {Refused: _refused, HTTPException: _no_such_page, Exception: self._failed}
         return Guard(Starlette(routes=[*own, *routes], exception_handlers=handlers), self.entry, self.names, clock.now)
 
     async def _failed(self, request: Request, error: Exception) -> Response:
-        self._log.write("error", "internal-error", {"at": f"{request.method} {request.url.path}: {type(error).__name__}: {error}"})
-        return refusal(request, Refused(500, "internal-error", "The console has made a mistake. The log of this node says more.", rc=70))
+        self._log.write(
+            "error", "internal-error", {"at": f"{request.method} {request.url.path}: {type(error).__name__}: {error}"}
+        )
+        return refusal(
+            request,
+            Refused(500, "internal-error", "The console has made a mistake. The log of this node says more.", rc=70),
+        )
 
-    # ---- the process ---------------------------------------------------------------------------------------------------
-
-    async def serve(self, sockets: Mapping[str, socket.socket], pages: Guard, metrics: Starlette, logs: LogForOthers) -> None:
+    async def serve(
+        self, sockets: Mapping[str, socket.socket], pages: Guard, metrics: Starlette, logs: LogForOthers
+    ) -> None:
         """Serve pages and metrics until cancelled. `sockets`: those of `PAGES` and `METRICS` that are bound."""
         asyncio.get_running_loop().add_reader(logs.fileno(), logs.take, self._log)
-        await asyncio.gather(self._serve_pages(sockets.get(PAGES), pages), self._serve_metrics(sockets.get(METRICS), metrics), live())
+        await asyncio.gather(
+            self._serve_pages(sockets.get(PAGES), pages), self._serve_metrics(sockets.get(METRICS), metrics), live()
+        )
 
     async def _serve_pages(self, listening: socket.socket | None, pages: Guard) -> None:
         if listening is None:
             return
         path = str(self._where.console / CERTIFICATE)
-        context = None if self.entry.is_plain else await self._tried(lambda: tls.server_context(path, path, checks_time=False))
+        context = (
+            None
+            if self.entry.is_plain
+            else await self._tried(lambda: tls.server_context(path, path, checks_time=False))
+        )
         self._log.write("notice", "started", {"process": f"The console at {self.base}", "version": __version__})
         entrance = web.let_in(listening, CONNECTIONS_MAX, CONNECTIONS_OF_ONE_MAX)
         await web.make_server(pages, context, (path, path), self._complain, checks_time=False).serve([entrance])
@@ -128,8 +139,6 @@ class Console:
         if text != self._told:
             self._told = text
             self._log.write("error", "cannot-start", {"error": f"the console: {text}"})
-
-    # ---- its address ---------------------------------------------------------------------------------------------------
 
     @property
     def base(self) -> str:
@@ -163,7 +172,9 @@ async def _no_such_page(request: Request, error: Exception) -> Response:
     assert isinstance(error, HTTPException)
     if error.status_code == 404:
         return refusal(request, Refused(404, "no-such-page", say("entry.no-page"), rc=105))
-    answer = refusal(request, Refused(error.status_code, "not-so", f"{HTTPStatus(error.status_code).phrase}: {request.method}."))
+    answer = refusal(
+        request, Refused(error.status_code, "not-so", f"{HTTPStatus(error.status_code).phrase}: {request.method}.")
+    )
     if error.status_code == 405:
         answer.headers["Allow"] = allowed(request)
     return answer
@@ -180,10 +191,18 @@ async def _warm_up(pages: Guard) -> None:
 
     for path in ("/static/page.css", "/"):
         scope: Scope = {
-            "type": "http", "method": "GET", "scheme": "http", "path": path, "query_string": b"", "http_version": "1.1",
+            "type": "http",
+            "method": "GET",
+            "scheme": "http",
+            "path": path,
+            "query_string": b"",
+            "http_version": "1.1",
             "headers": [(b"host", b"localhost")],
-            "server": ("", 0), "client": None, "root_path": "", "asgi": {"version": "3.0", "spec_version": "2.3"},
-        }  # fmt: skip
+            "server": ("", 0),
+            "client": None,
+            "root_path": "",
+            "asgi": {"version": "3.0", "spec_version": "2.3"},
+        }
         await pages(scope, receive, send)
     await asyncio.to_thread(int)
 
@@ -214,11 +233,12 @@ def run(chosen: Settings, logs: LogForOthers, sockets: Mapping[str, socket.socke
     return 0
 
 
-# ---- the parts of the console ----------------------------------------------------------------------------------------
-
-
 def parts(
-    entry: Entry, chosen: Settings, where: Places, consoles: dict[str, str], store: StagedStore | None = None,
+    entry: Entry,
+    chosen: Settings,
+    where: Places,
+    consoles: dict[str, str],
+    store: StagedStore | None = None,
     workers: Workers | None = None,
 ) -> tuple[list[BaseRoute], list[BaseRoute]]:
     """The routes behind the door, and those for Prometheus. `consoles`: of the other nodes. `store`: for staged changes."""
@@ -226,7 +246,9 @@ def parts(
     measured = metrics(cluster, chosen)
     on_duty = alert_links.routes(entry, cluster, where.console_socket)
     routes = [*on_duty, *map(_for_root, measured), *api(cluster), *pages(cluster)]
-    return listed_routes(access.CONSOLE, Role.AUTHENTICATED, routes), listed_routes(access.METRICS, Role.OTHER, measured)
+    return listed_routes(access.CONSOLE, Role.AUTHENTICATED, routes), listed_routes(
+        access.METRICS, Role.OTHER, measured
+    )
 
 
 def _for_root(route: BaseRoute) -> BaseRoute:

@@ -25,9 +25,6 @@ class Text(msgspec.Struct, frozen=True, kw_only=True):
     command: str = ""  # the one that helps, if there is one
 
 
-# ---- the cluster ------------------------------------------------------------------------------------------------------
-
-
 class Node(msgspec.Struct, frozen=True, kw_only=True):
     """`state` is `absent` when nobody knows whether the node still runs. `off` means fenced, or that it left cleanly. Remote nodes
     and guest nodes run services, but are not members: their `id` and `votes` are 0."""
@@ -211,9 +208,6 @@ class Status(msgspec.Struct, frozen=True, kw_only=True):
     incidents: tuple[Incident, ...] = ()  # of the last days, the newest first
 
 
-# ---- why --------------------------------------------------------------------------------------------------------------
-
-
 class Reason(msgspec.Struct, frozen=True, kw_only=True):
     kind: str  # location, colocation, fail-count, standby, ...
     text: Text
@@ -236,9 +230,6 @@ class Why(msgspec.Struct, frozen=True, kw_only=True):
     text: Text  # the answer in one sentence
     nodes: tuple[NodeReasons, ...] = ()
     reasons: tuple[Reason, ...] = ()  # why it does not run, is not promoted, or waits
-
-
-# ---- acts -------------------------------------------------------------------------------------------------------------
 
 
 class Standby(msgspec.Struct, frozen=True, kw_only=True, tag_field="act", tag="standby"):
@@ -333,9 +324,6 @@ class Change(msgspec.Struct, frozen=True, kw_only=True):
     created_at: int
     effects: Effects
     is_stale: bool = False  # the configuration has changed since
-
-
-# ---- the proof --------------------------------------------------------------------------------------------------------
 
 
 class Fault(msgspec.Struct, frozen=True, kw_only=True):

@@ -62,7 +62,11 @@ class Attributes(ManagerPart):
 
     def release(self, update: entries.AttributeUpdate) -> Sequence[fx.Effect]:
         """`update` is logged without a delay: what waits for the same name, or for a name that its pattern may match, goes first."""
-        keys = [key for key, each in self._delayed.items() if each.node == update.node] if update.pattern else [_key_of(update)]
+        keys = (
+            [key for key, each in self._delayed.items() if each.node == update.node]
+            if update.pattern
+            else [_key_of(update)]
+        )
         out: list[fx.Effect] = []
         for key in keys:
             logged = self.timer(TIMER + key)
@@ -83,7 +87,9 @@ class Attributes(ManagerPart):
         if _key_of(update) in self._delayed:
             return []
         if len(self._delayed) >= NAMES_MAX:
-            return [fx.Report(severity="error", code="attribute-lost", fields={"name": update.name, "node": update.node})]
+            return [
+                fx.Report(severity="error", code="attribute-lost", fields={"name": update.name, "node": update.node})
+            ]
         return self.set(update, RETRY_MS, now)
 
     def timer(self, name: str) -> Sequence[fx.Effect]:

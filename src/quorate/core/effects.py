@@ -54,9 +54,6 @@ class ToEngine(msgspec.Struct, frozen=True, kw_only=True):
     request: group.EngineRequest
 
 
-# ---- storage ------------------------------------------------------------------------------------------------------
-
-
 class SaveState(msgspec.Struct, frozen=True, kw_only=True):
     """Store atomically and durably: the promise, and the configuration as the new generation. Answer: `Saved(key)`.
 
@@ -147,9 +144,6 @@ class SwitchEngine(msgspec.Struct, frozen=True, kw_only=True):
     between: tuple[str, ...] = ()
 
 
-# ---- agents -------------------------------------------------------------------------------------------------------
-
-
 class RunAgent(msgspec.Struct, frozen=True, kw_only=True):
     """Run one action of a resource agent (ocf, lsb, systemd, service). Answer: exactly one `AgentExited(key)`.
 
@@ -211,9 +205,6 @@ class RunAlert(msgspec.Struct, frozen=True, kw_only=True):
     event: alerts.AlertEvent
 
 
-# ---- remote nodes -------------------------------------------------------------------------------------------------
-
-
 class CallRemote(msgspec.Struct, frozen=True, kw_only=True):
     """Connect to a remote node, in place of any connection to it that there is. Answer: `RemoteHeard` for each message that it sends, and
     at the end one `RemoteLost`, unless it was hung up. `is_of_machine`: the address may be the name of the node on which a container
@@ -237,9 +228,6 @@ class HangUp(msgspec.Struct, frozen=True, kw_only=True):
     """End the connection, after what was said. No answer."""
 
     node: str
-
-
-# ---- scheduling, clients, the node ----------------------------------------------------------------------------------
 
 
 class RunScheduler(msgspec.Struct, frozen=True, kw_only=True):
@@ -337,5 +325,7 @@ def agent_reports(errors: str, *, failed: bool, **about: str) -> list[Report]:
     """One report for each line. `about`: which agent, in the fields of a sentence of "agent-says"."""
     severity = "warning" if failed else "info"
     return [Report(severity=severity, code="agent-says", fields={**about, "text": line}) for line in for_log(errors)]
+
+
 # What the machines of a manager give out. The last is of a connection to a remote node.
 Output = Effect | ev.Inner | ev.AgentExited

@@ -6,8 +6,6 @@ import msgspec
 
 from quorate.model.engine import group
 
-# ---- events ---------------------------------------------------------------------------------------------------------
-
 
 class TimerFired(msgspec.Struct, frozen=True, kw_only=True):
     name: str
@@ -26,9 +24,6 @@ class ManagerGone(msgspec.Struct, frozen=True):
 
 class ManagerBack(msgspec.Struct, frozen=True):
     """One that counted as gone by its stamp shows life again. It is told EngineGone and has to join anew."""
-
-
-# ---- effects --------------------------------------------------------------------------------------------------------
 
 
 class ToManager(msgspec.Struct, frozen=True):

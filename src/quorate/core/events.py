@@ -200,9 +200,6 @@ class StopAsked(msgspec.Struct, frozen=True, kw_only=True):
     signal: entries.StopSignal | None = None
 
 
-# ---- inside the manager: what the log tells its machines --------------------------------------------------------
-
-
 class Applied(msgspec.Struct, frozen=True, kw_only=True):
     """An entry took its place in the agreed order and the replicated state has changed accordingly.
 
@@ -298,9 +295,6 @@ class RemoteLost(msgspec.Struct, frozen=True, kw_only=True):
     node: str
     call: int
     cause: str
-
-
-# ---- inside the manager: what it tells its parts ------------------------------------------------------------------
 
 
 class HeartbeatRefused(msgspec.Struct, frozen=True, kw_only=True):

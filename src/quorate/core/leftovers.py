@@ -19,7 +19,9 @@ SHARED_DAEMONS = frozenset({
     "conmon", "containerd-shim", "containerd-shim-runc-v2", "aardvark-dns", "slirp4netns", "pasta", "catatonit", "virtlogd", "virtlockd",
     "sendmail", "postdrop", "exim4", "exim",
 })  # fmt: skip
-_INTERPRETER = re.compile(r"(python|pypy|perl|ruby|php|lua|tclsh|java|node|nodejs|dotnet|mono|beam\.smp|busybox|(ba|da|k|z|a)?sh)[\d.]*")
+_INTERPRETER = re.compile(
+    r"(python|pypy|perl|ruby|php|lua|tclsh|java|node|nodejs|dotnet|mono|beam\.smp|busybox|(ba|da|k|z|a)?sh)[\d.]*"
+)
 
 
 class ServiceProcess(msgspec.Struct, frozen=True, kw_only=True):
@@ -52,10 +54,16 @@ def service_pids(processes: Sequence[ServiceProcess], own_programs: Collection[s
     return frozenset(pid for pid in living if _root_pid(pid, living) in own)
 
 
-def _own_mains(mains: Sequence[ServiceProcess], own_programs: Collection[str], *, has_main_exited: bool) -> list[ServiceProcess]:
+def _own_mains(
+    mains: Sequence[ServiceProcess], own_programs: Collection[str], *, has_main_exited: bool
+) -> list[ServiceProcess]:
     """Return the living main processes that are the service itself, and no helpers."""
     named = [main for main in mains if main.program in own_programs and not _is_interpreter(main)]
-    evident = [main for main in mains if not main.has_pid_file and (main in named or (main.has_crashed_child and not _is_shared(main)))]
+    evident = [
+        main
+        for main in mains
+        if not main.has_pid_file and (main in named or (main.has_crashed_child and not _is_shared(main)))
+    ]
     if evident or has_main_exited:
         return evident
     # The agent has lost track of the service, or has not waited for its exit.

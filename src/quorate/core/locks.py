@@ -188,7 +188,9 @@ class LockTable:
     def moment(self, now: int) -> LockContext:
         self._now = max(self._now, now)
         is_in_doubt = self._is_old and self._now < self.settled_at
-        return LockContext(now=self._now, last_token=self.last_token, settled_at=self.settled_at, is_in_doubt=is_in_doubt)
+        return LockContext(
+            now=self._now, last_token=self.last_token, settled_at=self.settled_at, is_in_doubt=is_in_doubt
+        )
 
     def lock(self, name: str) -> Lock:
         """The lock as it is recorded. If nothing is recorded, it has no owner."""
@@ -245,7 +247,6 @@ class LockTable:
         return len(self._locks)
 
 
-# ---- the plain interface ---------------------------------------------------------------------------------------------
 # The plain interface's decisions: `/lock`, `/unlock`, `/updatelock` with the fixed answers that small scripts expect. Pure.
 # It has locks of its own (another table), whose owner is a client's address or configured name and whose lease has one length for all.
 # Differences to the above: there is no token to show, so its owner may also update a lease that has run out, as long as nobody else has

@@ -32,14 +32,17 @@ class WaitCause(msgspec.Struct, frozen=True):
 
     def behind(self, other: WaitCause | None) -> WaitCause:
         """The other one waits, and this is why."""
-        return self if other is None else WaitCause(self.code, self.subject, say("slowness.behind", what=other.said, why=self.said))
+        return (
+            self
+            if other is None
+            else WaitCause(self.code, self.subject, say("slowness.behind", what=other.said, why=self.said))
+        )
 
     def and_full(self, places: tuple[str, ...]) -> WaitCause:
         """Two facts. Whether one is the cause of the other is not known."""
         return WaitCause("full", ("full", *places), say("slowness.and-full", what=self.said, places=", ".join(places)))
 
 
-# ---- following the processes -----------------------------------------------------------------------------------------
 # Follows an operation's processes from the first to the one whose wait explains the others, and finds what that one waits for.
 # A shell waits for its child, a reader for who writes into its pipe, a client for its server: these are followed. The last one is judged
 # by the rules for storage and network, and those here. Decided here: only what lasted for the whole look counts, and where the processes
@@ -81,7 +84,10 @@ class _Judge:
         if first is None:
             return None
         found = self._follow(first, 0) or self._work()
-        if found is None or found.code in ("sleeps", "repeats"):  # then it waits for the service, which may wait for something itself
+        if found is None or found.code in (
+            "sleeps",
+            "repeats",
+        ):  # then it waits for the service, which may wait for something itself
             of_service = self._service()
             if found is None or of_service is not None and of_service.subject != found.subject:
                 return found if of_service is None else of_service.behind(found)
@@ -90,10 +96,12 @@ class _Judge:
         return found
 
     def _service(self) -> WaitCause | None:
-        own = [found for each in self._look.processes if each.part == "service" and (found := self._alone(each)) is not None]
+        own = [
+            found
+            for each in self._look.processes
+            if each.part == "service" and (found := self._alone(each)) is not None
+        ]
         return _only([each for each in own if each.code != "sleeps"])
-
-    # ---- one process after the other -------------------------------------------------------------------------------------
 
     def _follow(self, process: ProcessSample, depth: int) -> WaitCause | None:
         if process.pid not in self._judged and depth <= _FOLLOWED_MAX:
@@ -131,13 +139,17 @@ class _Judge:
             return None
         if process.states.count("D") >= len(process.states) - 1:
             return _storage_cause(process, self._look)
-        if not process.states.endswith("S") or process.states.count("S") < len(process.states) - 1:  # a client wakes up now and then
+        if (
+            not process.states.endswith("S") or process.states.count("S") < len(process.states) - 1
+        ):  # a client wakes up now and then
             return None
         if process.has_waiting_title:
             return WaitCause.of("database-lock", process)
         if process.is_lock:
             holders = tuple(_named(each) for each in process.holders)
-            return WaitCause.of("lock" if holders else "lock-of-unknown", process, process.file, file=process.file, holders=holders)
+            return WaitCause.of(
+                "lock" if holders else "lock-of-unknown", process, process.file, file=process.file, holders=holders
+            )
         if process.sleeps_s >= self._look.window_ms / 1000:
             return WaitCause.of("sleeps", process, time=f"{process.sleeps_s:.10g}s")
         return _asleep(process) or alone(process)
@@ -157,8 +169,6 @@ class _Judge:
         behind = _only(causes)
         answer = _network_cause(process, servers)
         return answer if behind is None or answer is None else behind.behind(answer)
-
-    # ---- all of them together --------------------------------------------------------------------------------------------
 
     def _work(self) -> WaitCause | None:
         """The cause for an agent that starts one program after the other: none of them lasts for the whole look."""
@@ -203,12 +213,16 @@ def _named(process: Named) -> Said:
     return _who(process.name, process.pid) if process.name else say("slowness.nameless", pid=process.pid)
 
 
-# ---- storage ---------------------------------------------------------------------------------------------------------
 # Who waits for a disk, a file system or memory: by the file of its system call, and the functions of the kernel in which it stands.
 # Names of functions change with the kernel. So they only choose between sentences, or forbid one; none is made without a file, a device
 # or a mount that the kernel names, but for memory.
 
-_OWN_LIMIT = ("mem_cgroup_oom_synchronize", "mem_cgroup_handle_over_high", "__mem_cgroup_handle_over_high", "try_to_free_mem_cgroup_pages")
+_OWN_LIMIT = (
+    "mem_cgroup_oom_synchronize",
+    "mem_cgroup_handle_over_high",
+    "__mem_cgroup_handle_over_high",
+    "try_to_free_mem_cgroup_pages",
+)
 _NO_MEMORY = ("throttle_direct_reclaim", "try_to_free_pages", "__alloc_pages_direct_compact", "oom_killer_disable")
 _SWAPPED = ("do_swap_page", "swap_readpage", "swap_read_folio")
 _READ_WHILE_RUNNING = ("filemap_fault", "__do_fault")
@@ -248,7 +262,11 @@ def _asleep(process: ProcessSample) -> WaitCause | None:
     if found := _of_file_system(process):
         return found
     is_terminal = process.file.startswith(("/dev/tty", "/dev/pts/", "/dev/console"))
-    return WaitCause.of("input", process, process.file, file=process.file) if is_terminal and process.call == "read" else None
+    return (
+        WaitCause.of("input", process, process.file, file=process.file)
+        if is_terminal and process.call == "read"
+        else None
+    )
 
 
 def _mounting(process: ProcessSample) -> WaitCause | None:
@@ -263,7 +281,11 @@ def _of_file_system(process: ProcessSample) -> WaitCause | None:
     if place.type.startswith("fuse") and place.type != "fuseblk" or place.type in _NETWORK:
         is_there = place.type in _NETWORK or _stands_in(process, *_FOR_FILES)
         code = "server-of-files" if place.type in _NETWORK else "file-system"
-        return WaitCause.of(code, process, place.point, point=place.point, source=place.source, type=place.type) if is_there else None
+        return (
+            WaitCause.of(code, process, place.point, point=place.point, source=place.source, type=place.type)
+            if is_there
+            else None
+        )
     if _stands_in(process, *_NO_WRITES) and (place.device or place.source.startswith("/dev/")):
         return WaitCause.of("file-system-frozen", process, place.point, point=place.point)
     return None
@@ -286,7 +308,6 @@ def _stands_in(process: ProcessSample, *names: str) -> bool:
     return any(function.startswith(names) for function in process.functions)
 
 
-# ---- network ---------------------------------------------------------------------------------------------------------
 # Who waits for another program: on another machine, or on this one.
 # That a peer is dead is never said: it is silent, or does not answer. Where a process waits for several peers, nothing is said.
 
@@ -336,7 +357,11 @@ def _of_open(process: ProcessSample, socket: Socket, servers: Sequence[ProcessSa
 
 def _conversations(process: ProcessSample) -> list[Socket]:
     """The sockets by which a process talks to others, without those that a program has with itself."""
-    others = [each for each in process.sockets if each.kind != "other" and each.state != "listening" and each.ends != (process.pid,)]
+    others = [
+        each
+        for each in process.sockets
+        if each.kind != "other" and each.state != "listening" and each.ends != (process.pid,)
+    ]
     return [each for each in others if each.kind != "unix" or each.peer or each.ends]
 
 
@@ -344,14 +369,25 @@ def _peers(sockets: Sequence[Socket]) -> str:
     return ", ".join(dict.fromkeys(each.peer for each in sockets))
 
 
-# ---- whether a service is only slow ----------------------------------------------------------------------------------
 # Whether a service is only slow: its clients have answers, and what its monitor waited for is no fault of the service.
 # A disk that has stopped is one, though the service may go on answering from its memory: another node can serve, this one cannot.
 
 ANSWERED_MS = 5_000  # not longer ago
 OPTION, TELL = "on-slow", "tell"
 _SLOW = frozenset(
-    {"no-processor", "busy", "no-memory", "no-memory-in-group", "swapped", "disk", "page", "sync", "lock", "database-lock", "name-server"}
+    {
+        "no-processor",
+        "busy",
+        "no-memory",
+        "no-memory-in-group",
+        "swapped",
+        "disk",
+        "page",
+        "sync",
+        "lock",
+        "database-lock",
+        "name-server",
+    }
 )
 _STOPPED_STORAGE = frozenset({"disk-silent", "disk-suspended", "file-system-frozen", "file-system", "server-of-files"})
 
@@ -359,7 +395,11 @@ _STOPPED_STORAGE = frozenset({"disk-silent", "disk-suspended", "file-system-froz
 def is_alive(look: WaitSample, found: WaitCause) -> bool:
     if found.code not in _SLOW or not 0 <= look.answered_ms <= ANSWERED_MS:
         return False
-    waiting = [_storage_cause(each, look) for each in look.processes if each.states.strip("-") and set(each.states) <= {"D", "-"}]
+    waiting = [
+        _storage_cause(each, look)
+        for each in look.processes
+        if each.states.strip("-") and set(each.states) <= {"D", "-"}
+    ]
     return not any(each is not None and each.code in _STOPPED_STORAGE for each in waiting)
 
 

@@ -86,8 +86,6 @@ class Witness:
         self._cut: dict[str, tuple[str, int]] = {}  # node -> boot that was cut for certain, and when
         self._cutting: set[str] = set()
 
-    # ---- what nodes write -----------------------------------------------------------------------------------------
-
     def report(self, state: NodeState, now: int) -> None:
         """`state.node` is one of the cluster's."""
         former = self._known.get(state.node)
@@ -104,8 +102,6 @@ class Witness:
     def heard_at(self, node: str) -> int | None:
         known = self._known.get(node)
         return known.at if known else None
-
-    # ---- who goes on ------------------------------------------------------------------------------------------------
 
     def enter(self, side: Side, now: int) -> None:
         """The side asks for a grant that nobody has."""
@@ -169,8 +165,6 @@ class Witness:
             found.append(Cut(node=name, boot_id=known.state.boot_id, why=why))
         return found
 
-    # ---- power ------------------------------------------------------------------------------------------------------
-
     def may_cut(self, by: str, target: str, now: int, *, is_settled: bool) -> Permission:
         """Whether the node `by` may have the target's power cut."""
         if target == by:
@@ -226,7 +220,6 @@ class Witness:
         return self._grant.side if self._grant else None
 
 
-# ---- the choice of a side --------------------------------------------------------------------------------------------
 # Which of several sides goes on, as a pure function of what the nodes have written.
 # A side is a DC and the members that it names. Better is, in this order: more nodes; more of its nodes' own cards with a carrier (a node
 # whose cables are out is ill); serving something; the one whose names come first. Only what was written lately counts: of a node that is

@@ -26,9 +26,14 @@ class _Passwd(ctypes.Structure):
     """struct passwd of pwd.h."""
 
     _fields_ = (
-        ("pw_name", ctypes.c_char_p), ("pw_passwd", ctypes.c_char_p), ("pw_uid", ctypes.c_uint32), ("pw_gid", ctypes.c_uint32),
-        ("pw_gecos", ctypes.c_char_p), ("pw_dir", ctypes.c_char_p), ("pw_shell", ctypes.c_char_p),
-    )  # fmt: skip
+        ("pw_name", ctypes.c_char_p),
+        ("pw_passwd", ctypes.c_char_p),
+        ("pw_uid", ctypes.c_uint32),
+        ("pw_gid", ctypes.c_uint32),
+        ("pw_gecos", ctypes.c_char_p),
+        ("pw_dir", ctypes.c_char_p),
+        ("pw_shell", ctypes.c_char_p),
+    )
 
 
 def groups_of(user: str) -> tuple[str, ...]:

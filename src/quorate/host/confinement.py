@@ -47,7 +47,9 @@ def enter(role: str, needs: Iterable[Need]) -> str:
     module = confinement.active(_text)
     if not module:
         return ""
-    outside = _objection() or _wait_for_threads() or _trial(module, role, (*needs, *_needs_of_all())) or _change(module, role)
+    outside = (
+        _objection() or _wait_for_threads() or _trial(module, role, (*needs, *_needs_of_all())) or _change(module, role)
+    )
     if outside is None:
         return ""
     _keep(outside)
@@ -73,7 +75,9 @@ def _needs_of_all() -> Iterator[Need]:
 def _objection() -> Unconfined | None:
     if os.path.exists(confinement.OFF_FILE):
         return Unconfined("off")
-    return Unconfined("container") if clock.in_own_pid_namespace() else None  # the machine's policy knows nothing of its files
+    return (
+        Unconfined("container") if clock.in_own_pid_namespace() else None
+    )  # the machine's policy knows nothing of its files
 
 
 def _wait_for_threads() -> Unconfined | None:
@@ -113,9 +117,6 @@ def _keep(outside: Unconfined) -> None:
     process may write."""
     with contextlib.suppress(OSError):  # the doctor then tells it without the reason
         os.write(os.memfd_create(confinement.NOTE_NAME), msgspec.json.encode(outside))
-
-
-# ---- the trial ------------------------------------------------------------------------------------------------------
 
 
 def _trial(module: str, role: str, needs: tuple[Need, ...]) -> Unconfined | None:

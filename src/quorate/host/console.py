@@ -18,7 +18,9 @@ EXIT_USAGE, EXIT_CONFIG, EXIT_INTERRUPTED = 64, 78, 130
 _Settings = TypeVar("_Settings")
 
 config_option = click.option(
-    "--config", type=click.Path(dir_okay=False), help="This node's quorate.toml. Default: $QUORATE_CONFIG, else the file in /etc/quorate."
+    "--config",
+    type=click.Path(dir_okay=False),
+    help="This node's quorate.toml. Default: $QUORATE_CONFIG, else the file in /etc/quorate.",
 )
 
 

@@ -35,7 +35,6 @@ from quorate.model.access.table import CONNECTIONS, MANAGER
 from quorate.model.ids import SECOND
 from quorate.model.messages import RequestFields, protocol
 
-# ---- callers ---------------------------------------------------------------------------------------------------------
 # Who asks, by name, and the groups that count for him: access lists give rights to both.
 # Of who asks for himself, what the kernel knows of the process, supplementary groups included. Of a user that root names, root says the
 # groups, too. Groups without a name here are left out.
@@ -119,9 +118,6 @@ class Callers:
             then(caller)
 
 
-# ---- the socket ------------------------------------------------------------------------------------------------------
-
-
 _CONNECTIONS_MAX = MANAGER.limits[CONNECTIONS].others  # root has as many for itself
 _UNANSWERED_MAX = 64
 _ROOTS_BYTES_MAX = 2 * protocol.FRAME_BYTES_MAX
@@ -187,7 +183,9 @@ class IpcServer:
         self._deadlines = Deadlines()
         self._room: Room[IpcClient] = Room(_ROOTS_BYTES_MAX, _OTHERS_BYTES_MAX)
         self._unread: Room[IpcClient] = Room(
-            _CONNECTIONS_MAX * _PENDING_BYTES_MAX, _OTHERS_REPLIES_BYTES_MAX, *2 * (lambda client: client.writer.pending,)
+            _CONNECTIONS_MAX * _PENDING_BYTES_MAX,
+            _OTHERS_REPLIES_BYTES_MAX,
+            *2 * (lambda client: client.writer.pending,),
         )
         self._path, self._listener = path, listen_for_group(path, backlog=128)
         self._loop.add_reader(self._listener.fileno(), self._accept)
@@ -218,7 +216,11 @@ class IpcServer:
             cause = f"{gone.writer.pending} bytes of replies wait for it, and there is no room"
             self._log.write("warning", "client-cut", {"cause": cause, "uid": str(gone.uid)})
             self._cut(gone)
-        if not (client.reading or client.last_words) and client.unanswered < _UNANSWERED_MAX and number in self._clients:
+        if (
+            not (client.reading or client.last_words)
+            and client.unanswered < _UNANSWERED_MAX
+            and number in self._clients
+        ):
             client.reading = True
             self._deadlines.heard(number, client.reader, clock.now())
             self._loop.add_reader(client.descriptor, self._readable, client)
@@ -229,7 +231,11 @@ class IpcServer:
         for number in self._deadlines.late(now):
             client = self._clients[number]
             is_known = client.caller is not None
-            cause = "a request was half sent for too long" if is_known else "this machine does not tell the names of its user and groups"
+            cause = (
+                "a request was half sent for too long"
+                if is_known
+                else "this machine does not tell the names of its user and groups"
+            )
             self._log.write("warning", "client-cut", {"cause": cause, "uid": str(client.uid)})
             self._cut(client)
         for client in list(self._clients.values()):
@@ -237,8 +243,6 @@ class IpcServer:
                 fields = {"cause": "it does not read its replies", "uid": str(client.uid)}
                 self._log.write("warning", "client-cut", fields)
                 self._cut(client)
-
-    # ---- connections --------------------------------------------------------------------------------------------
 
     def _accept(self) -> None:
         while True:
@@ -251,7 +255,13 @@ class IpcServer:
             client = IpcClient(self._next, connection, uid)
             self._next += 1
             self._clients[client.number] = client
-            role = Role.ROOT if client.is_trusted else Role.RESTRICTED if is_in_group(connection, gid, self._group.id) else Role.OTHER
+            role = (
+                Role.ROOT
+                if client.is_trusted
+                else Role.RESTRICTED
+                if is_in_group(connection, gid, self._group.id)
+                else Role.OTHER
+            )
             if not MANAGER.admits(role):
                 self._log.write("notice", "client-refused", {"uid": str(uid), "group": GROUP})
                 self._refuse(client, _RC_NO_PERMISSION, f"only root and the group {GROUP} may ask this cluster")
@@ -262,7 +272,9 @@ class IpcServer:
 
     def _has_place(self, client: IpcClient) -> bool:
         """Whether there is a place for a client's connection; another one may have to go for that."""
-        alike = [each for each in self._clients.values() if each.is_trusted == client.is_trusted and not each.last_words]
+        alike = [
+            each for each in self._clients.values() if each.is_trusted == client.is_trusted and not each.last_words
+        ]
         if len(alike) <= _CONNECTIONS_MAX:
             return True
         user = user_with_most(alike, client, lambda each: 1)
@@ -324,10 +336,15 @@ class IpcServer:
         assert client.caller is not None
         client.asked(request.serial, size)
         if not MANAGER.allows(Role.ROOT if client.is_trusted else Role.MEMBER, request):  # ACLs are applied by the core
-            self.answer(client.number, protocol.Reply(serial=request.serial, rc=_RC_NO_PERMISSION, message="this request is not allowed"))
+            self.answer(
+                client.number,
+                protocol.Reply(serial=request.serial, rc=_RC_NO_PERMISSION, message="this request is not allowed"),
+            )
             return
         caller = client.caller.asking(request, is_trusted=client.is_trusted)
-        self._post(events.Asked(client=client.number, uid=client.uid, user=caller.user, groups=caller.groups, request=request))
+        self._post(
+            events.Asked(client=client.number, uid=client.uid, user=caller.user, groups=caller.groups, request=request)
+        )
 
     def _flush(self, client: IpcClient) -> None:
         waited = client.writer.pending

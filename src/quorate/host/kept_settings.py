@@ -18,7 +18,6 @@ from quorate.model.settings.agreed import Agreed, NewerFormat, packed, unpacked
 from quorate.model.settings.options import ENGINES
 from quorate.model.settings.text import written
 
-# ---- quorate.toml ----------------------------------------------------------------------------------------------------
 # Brings quorate.toml in line with what was agreed: whole or not at all, with the rights it had, the former text beside it.
 # What the text becomes is decided in `model/settings/text`. Without a change nothing is written.
 
@@ -40,9 +39,6 @@ def bring_in_line(path: Path, agreed: Agreed) -> bool:
     return True
 
 
-# ---- the agreed settings ---------------------------------------------------------------------------------------------
-
-
 NAME = "settings"
 PASSED = "settings.passed"  # what an edited quorate.toml said when something else was agreed: nobody's wish any more
 BETWEEN = "engines"  # the former and the next one, while a change of the engine may not have ended on all nodes
@@ -57,7 +53,9 @@ def kept(state: Path, name: str = NAME) -> Agreed | None:
     except FileNotFoundError:
         return None
     except NewerFormat:
-        raise PlaceError(f"{path}: was written by a newer release; install that again, or restore the directory") from None
+        raise PlaceError(
+            f"{path}: was written by a newer release; install that again, or restore the directory"
+        ) from None
     except OSError as error:
         raise PlaceError(f"{path}: cannot be read: {error.strerror}; run as root") from None
 

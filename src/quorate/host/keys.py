@@ -50,7 +50,9 @@ def read_private(path: Path, missing: Said = "") -> str:
     try:
         handle = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK)
     except FileNotFoundError:
-        raise authkey.AuthKeyError(place, with_remedy(say("keys.no-file"), missing or say("keys.make-or-fetch"))) from None
+        raise authkey.AuthKeyError(
+            place, with_remedy(say("keys.no-file"), missing or say("keys.make-or-fetch"))
+        ) from None
     except OSError as error:
         problem = say("keys.unreadable", error=error.strerror or "")
         raise authkey.AuthKeyError(place, with_remedy(problem, say("keys.let-root-read"))) from None
@@ -69,7 +71,9 @@ def _check_rights(path: Path, facts: os.stat_result) -> None:
     if not stat.S_ISREG(facts.st_mode):
         raise authkey.AuthKeyError(place, with_remedy(say("keys.not-regular"), say("keys.make-key")))
     if facts.st_uid not in (0, os.geteuid()):
-        raise authkey.AuthKeyError(place, with_remedy(say("keys.of-other", owner=facts.st_uid), say("keys.chown", file=place)))
+        raise authkey.AuthKeyError(
+            place, with_remedy(say("keys.of-other", owner=facts.st_uid), say("keys.chown", file=place))
+        )
     if facts.st_mode & 0o077:
         problem = say("keys.mode-open", mode=f"{stat.S_IMODE(facts.st_mode):04o}")
         raise authkey.AuthKeyError(place, with_remedy(problem, say("keys.chmod", file=place)))

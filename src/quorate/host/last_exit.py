@@ -43,7 +43,9 @@ def waiting_supervisor(run: Path) -> int:
 
 def clear(run: Path) -> None:
     """Remove the reason, if there is one."""
-    with contextlib.suppress(OSError):  # a directory that cannot be changed must not keep the node from starting or leaving
+    with contextlib.suppress(
+        OSError
+    ):  # a directory that cannot be changed must not keep the node from starting or leaving
         (run / LAST_EXIT_FILE).unlink()
 
 

@@ -88,7 +88,9 @@ class Log:
             self._left_out += 1
 
     def _put(self, data: bytes) -> bool:
-        for descriptor in dict.fromkeys((self._descriptor, STANDARD_ERROR)):  # a full disk: standard error may still be read
+        for descriptor in dict.fromkeys(
+            (self._descriptor, STANDARD_ERROR)
+        ):  # a full disk: standard error may still be read
             waiting = select.poll()
             waiting.register(descriptor, select.POLLOUT)
             if any(state & select.POLLOUT for _, state in waiting.poll(0)):

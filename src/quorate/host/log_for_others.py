@@ -34,8 +34,6 @@ class LogForOthers:
             with contextlib.suppress(OSError):
                 socket.send_fds(self._ends[0], [b"log"], [log.file])
 
-    # ---- in the child -------------------------------------------------------------------------------------------------
-
     def fileno(self) -> int:
         """The descriptor to watch; -1 without a supervisor."""
         return -1 if self._ends is None else self._ends[1].fileno()

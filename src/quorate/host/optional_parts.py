@@ -42,7 +42,10 @@ class Guard:
         """Disable the part because of an exception that it has caught itself."""
         was_disabled, self.is_disabled = self.is_disabled, True
         if not was_disabled and self._on_fault is not None:
-            frames = [f"{frame.filename}:{frame.lineno} in {frame.name}" for frame in traceback.extract_tb(error.__traceback__, -20)]
+            frames = [
+                f"{frame.filename}:{frame.lineno} in {frame.name}"
+                for frame in traceback.extract_tb(error.__traceback__, -20)
+            ]
             self._on_fault(self.part, format_error(error), frames)
 
 

@@ -17,7 +17,9 @@ from quorate.model.settings import FILE_BYTES_MAX, Settings
 
 _SOCKET_PATH_MAX = 107  # sun_path
 _IN_STATE = frozenset(("cib", "history", "pengine", "recording", "secrets", "shadow"))
-UMASK = 0o022  # of the daemons, whatever they were started with: what is private says so itself, and sockets must be found
+UMASK = (
+    0o022  # of the daemons, whatever they were started with: what is private says so itself, and sockets must be found
+)
 
 
 class PlaceError(Exception):
@@ -128,10 +130,13 @@ def make_places(where: Places) -> None:
 
 def _is_ours(state: Path) -> bool:
     """Whether nobody else has a folder there: `state_dir = "/data"` may name a disk on which others have theirs. Raises OSError."""
-    return "quorate" in state.name or not state.exists() or all(each.name in _IN_STATE for each in state.iterdir() if each.is_dir())
+    return (
+        "quorate" in state.name
+        or not state.exists()
+        or all(each.name in _IN_STATE for each in state.iterdir() if each.is_dir())
+    )
 
 
-# ---- the file of facts -----------------------------------------------------------------------------------------------
 # What a process that is started again must know of its former run: a file in the run directory, which does not survive the boot.
 
 

@@ -18,7 +18,6 @@ from quorate import kernel
 
 from . import memory
 
-# ---- locked memory ---------------------------------------------------------------------------------------------------
 # Memory that stays in the machine, so that a process goes on while the disk hangs, also where its code runs for the first time.
 # All that is loaded is locked, whether it was used or not. But of the large cryptographic libraries a process uses a small part. If it
 # can `rehearse` this part, only what the rehearsal touches of them is locked.
@@ -66,9 +65,6 @@ def _files() -> Iterator[tuple[int, int, str, str]]:
         if len(fields) == 6 and fields[5].startswith("/"):
             begin, end = (int(each, 16) for each in fields[0].split("-"))
             yield begin, end - begin, fields[1], fields[5].strip()
-
-
-# ---- priority and processes ------------------------------------------------------------------------------------------
 
 
 PRIORITY = 50

@@ -20,7 +20,9 @@ from typing import TypeVar
 from quorate import atomic_file, directories
 
 NAME = ".reserve"  # no resource can have this name, so no directory of secrets has
-SIZES = (16 * 1024,) * 32 + (256 * 1024,) * 4  # most files need one page; the restart facts grow with the number of resources
+SIZES = (16 * 1024,) * 32 + (
+    256 * 1024,
+) * 4  # most files need one page; the restart facts grow with the number of resources
 NO_ROOM = (errno.ENOSPC, errno.EDQUOT)
 _TAKEN = "taken-"
 _AT_FDCWD, _RENAME_EXCHANGE = -100, 2
@@ -34,7 +36,12 @@ def fill(run: Path) -> None:
     directory = run / NAME
     with contextlib.suppress(OSError):  # the manager's check of the run directory reports the cause
         room = os.statvfs(run)
-        if room.f_blocks and room.f_bavail * room.f_frsize < 2 * sum(SIZES) or room.f_files and room.f_favail < 2 * len(SIZES):
+        if (
+            room.f_blocks
+            and room.f_bavail * room.f_frsize < 2 * sum(SIZES)
+            or room.f_files
+            and room.f_favail < 2 * len(SIZES)
+        ):
             return
         directories.own(directory, 0o700)
         present = {path.name: size for size, path in _spare_files(directory)}
@@ -70,7 +77,9 @@ def with_room(path: Path, create: Callable[[], Result]) -> Result:
             spare_files[0][1].unlink(missing_ok=True)
 
 
-def _write_into_spare_file(spare_files: list[tuple[int, Path]], path: Path, data: bytes, mode: int, recycles: bool) -> bool:
+def _write_into_spare_file(
+    spare_files: list[tuple[int, Path]], path: Path, data: bytes, mode: int, recycles: bool
+) -> bool:
     """Put the data into the smallest spare file that holds it, and rename that. Return False if there is none."""
     for size, spare in spare_files:
         if size < len(data):

@@ -46,7 +46,9 @@ class SecretStore:
         except (OSError, UnicodeError) as error:
             raise SecretError(say("secrets.unread", parameter=parameter, resource=resource, error=str(error))) from None
         if digest(value) != signed:
-            raise SecretError(with_remedy(say(ALTERED, parameter=parameter, resource=resource), say("secrets.set-again")))
+            raise SecretError(
+                with_remedy(say(ALTERED, parameter=parameter, resource=resource), say("secrets.set-again"))
+            )
         return value
 
     def keep(self, secrets: Iterable[Secret]) -> int:
@@ -83,7 +85,9 @@ class SecretStore:
                 found.append(Secret(resource=resource, parameter=name.removesuffix(_GONE), value=None, changed_at=at))
             elif not (name.endswith((_SIGN, _NEW)) or atomic_file.is_unfinished(name)):
                 try:
-                    found.append(Secret(resource=resource, parameter=name, value=self.get(resource, name), changed_at=at))
+                    found.append(
+                        Secret(resource=resource, parameter=name, value=self.get(resource, name), changed_at=at)
+                    )
                 except SecretError:
                     continue  # `cibsecret check` tells; it must not spread
         return found
@@ -105,7 +109,9 @@ class SecretStore:
             deleted = _time(path.with_name(secret.parameter + _GONE))
             written = _time(path)
         except OSError as error:
-            raise SecretError(say("secrets.unkept", parameter=secret.parameter, resource=secret.resource, error=str(error))) from None
+            raise SecretError(
+                say("secrets.unkept", parameter=secret.parameter, resource=secret.resource, error=str(error))
+            ) from None
         try:
             self.get(secret.resource, secret.parameter)
         except SecretError:
@@ -119,7 +125,9 @@ class SecretStore:
         try:
             if self._version(secret) >= secret.changed_at:
                 return False
-            run_reserve.with_room(path, lambda: directories.own(self.directory, 0o700))  # a remote node has them in its run directory
+            run_reserve.with_room(
+                path, lambda: directories.own(self.directory, 0o700)
+            )  # a remote node has them in its run directory
             run_reserve.with_room(path, lambda: directories.own(path.parent, 0o700))
             if _time(path) < 0 and _time(gone) < 0 and sum(1 for _ in self.directory.glob("*/*")) > 2 * SECRETS_MAX:
                 full = say("secrets.too-many", most=SECRETS_MAX)
@@ -129,7 +137,9 @@ class SecretStore:
                 path.unlink(missing_ok=True)
                 path.with_name(secret.parameter + _SIGN).unlink(missing_ok=True)
             else:
-                path.with_name(secret.parameter + _SIGN).unlink(missing_ok=True)  # a half-made change does not pass the check
+                path.with_name(secret.parameter + _SIGN).unlink(
+                    missing_ok=True
+                )  # a half-made change does not pass the check
                 _write(path, secret.value.encode(), secret.changed_at)
                 _write(path.with_name(secret.parameter + _SIGN), digest(secret.value).encode(), secret.changed_at)
                 gone.unlink(missing_ok=True)
@@ -158,4 +168,6 @@ def _time(path: Path) -> int:
 
 
 def _write(path: Path, data: bytes, at: int) -> None:
-    run_reserve.with_room(path, lambda: atomic_file.write(path, data, 0o600, prepare=lambda descriptor: os.utime(descriptor, ns=(at, at))))
+    run_reserve.with_room(
+        path, lambda: atomic_file.write(path, data, 0o600, prepare=lambda descriptor: os.utime(descriptor, ns=(at, at)))
+    )

@@ -43,7 +43,9 @@ class RecordWriter:
     """The writer's end. The constructor raises OSError."""
 
     def __init__(self, path: Path) -> None:
-        descriptor = run_reserve.with_room(path, lambda: os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600))
+        descriptor = run_reserve.with_room(
+            path, lambda: os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
+        )
         try:
             # A full file system must not end the writer later, by SIGBUS.
             run_reserve.with_room(path, lambda: os.posix_fallocate(descriptor, 0, 2 * SLOT_BYTES))
@@ -60,7 +62,9 @@ class RecordWriter:
         self._sequence = (self._sequence or _latest(self._memory)[0]) + 1
         body = _HEADER.pack(0, self._sequence, len(payload))[_CHECKSUM_BYTES:] + payload
         start = self._sequence % 2 * SLOT_BYTES
-        self._memory[start : start + _CHECKSUM_BYTES + len(body)] = zlib.crc32(body).to_bytes(_CHECKSUM_BYTES, sys.byteorder) + body
+        self._memory[start : start + _CHECKSUM_BYTES + len(body)] = (
+            zlib.crc32(body).to_bytes(_CHECKSUM_BYTES, sys.byteorder) + body
+        )
 
 
 class RecordReader(Generic[Value]):

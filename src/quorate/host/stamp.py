@@ -70,7 +70,9 @@ class StampReader:
         except (FileNotFoundError, ValueError):
             self._memory = None
             return None
-        magic, stamped_at, process, word = _LAYOUT.unpack_from(self._memory[:])  # a copy: `unpack` may read byte by byte
+        magic, stamped_at, process, word = _LAYOUT.unpack_from(
+            self._memory[:]
+        )  # a copy: `unpack` may read byte by byte
         return (process, stamped_at, word) if magic == _MAGIC else None
 
 
@@ -79,7 +81,6 @@ def watchdog_stamp_of(run_dir: Path) -> Path:
     return run_dir / "watchdog.stamp"
 
 
-# ---- signs of life while the manager's loop is busy with one event ---------------------------------------------------
 # A large change takes a second of the processor, and on a machine with much other work that second takes a minute. The kernel counts the
 # processor time of this process, and interrupts it for each `_EVERY_S` of it. If the main thread has worked in that time, it says so. It
 # may do so until one turn of the loop has taken `most_ns` of processor time: then it counts as hanging.

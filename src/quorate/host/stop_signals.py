@@ -59,7 +59,9 @@ def pass_on(received: StopSignal, manager: int) -> None:
     sender = received.pid if _process_name(received.pid) in ("", received.process) else 0
     value = sender << _NUMBER_BITS | signal.Signals[received.name]
     if ctypes.CDLL(None).sigqueue(manager, int(signal.SIGTERM), ctypes.c_void_p(value)) != 0:
-        os.kill(manager, signal.SIGTERM)  # The manager exists until it is reaped, and this call needs no room in a queue.
+        os.kill(
+            manager, signal.SIGTERM
+        )  # The manager exists until it is reaped, and this call needs no room in a queue.
 
 
 def _process_name(pid: int) -> str:

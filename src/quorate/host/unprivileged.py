@@ -71,7 +71,9 @@ def give_up(name: str, directory: Path | None = None) -> None:
     OSError."""
     if os.geteuid() != 0:
         return
-    importlib.import_module("concurrent.futures.thread")  # asyncio loads it late, and the user may not be able to read where it lies
+    importlib.import_module(
+        "concurrent.futures.thread"
+    )  # asyncio loads it late, and the user may not be able to read where it lies
     parent = os.getppid()
     user, group = account(name)
     if directory is not None:

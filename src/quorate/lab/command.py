@@ -18,7 +18,6 @@ from .plan import Plan
 from .stacks import StackError
 from .stacks.configuration import FLOATING, first_configuration, nvpairs
 
-# ---- rehearsals ------------------------------------------------------------------------------------------------------
 # An administrator's configuration as a laboratory can run it: its power switch instead of real ones, stand-ins for services. Pure.
 
 
@@ -33,7 +32,9 @@ class RehearsalError(Exception):
 def configuration_of(tree: etree._Element) -> etree._Element:
     found = tree if tree.tag == "configuration" else tree.find("configuration")
     if found is None:
-        raise RehearsalError(f"There is no <configuration> in the file, but <{tree.tag}>: make one with `cibadmin --query > FILE`")
+        raise RehearsalError(
+            f"There is no <configuration> in the file, but <{tree.tag}>: make one with `cibadmin --query > FILE`"
+        )
     return found
 
 
@@ -52,7 +53,9 @@ def rehearsed(tree: etree._Element, nodes: Sequence[str], real_agents: bool) -> 
     configuration = etree.fromstring(etree.tostring(configuration_of(tree)))
     for known in _members(configuration):
         if known.get("uname") not in nodes:
-            raise RehearsalError(f"The configuration has a node {known.get('uname')}, but --nodes does not: name them all")
+            raise RehearsalError(
+                f"The configuration has a node {known.get('uname')}, but --nodes does not: name them all"
+            )
         known.set("id", str(list(nodes).index(known.get("uname", "")) + 1))
     for primitive in configuration.iter("primitive"):
         if primitive.get("class") == "stonith":
@@ -71,7 +74,11 @@ def _switch(primitive: etree._Element, nodes: Sequence[str]) -> None:
         if pair.get("name") in _KEPT
     }
     if "pcmk_host_map" in kept:  # plugs of the real switch; here a node's plug has its name
-        hosts = [entry.partition(":")[0].strip() for entry in kept.pop("pcmk_host_map").replace(",", ";").split(";") if entry.strip()]
+        hosts = [
+            entry.partition(":")[0].strip()
+            for entry in kept.pop("pcmk_host_map").replace(",", ";").split(";")
+            if entry.strip()
+        ]
         kept.setdefault("pcmk_host_list", " ".join(hosts))
     if "pcmk_host_list" not in kept:
         kept["pcmk_host_list"] = " ".join(nodes)
@@ -103,23 +110,32 @@ def _attributes(primitive: etree._Element, values: dict[str, str]) -> None:
         primitive.insert(0, new)
 
 
-# ---- the commands ----------------------------------------------------------------------------------------------------
-
-
 NAME_DEFAULT = "lab"
 T = TypeVar("T")
 engines = click.option(
-    "--engine", type=click.Choice(sorted(demonstration.STACKS, reverse=True)), default="heartbeat", show_default=True,
+    "--engine",
+    type=click.Choice(sorted(demonstration.STACKS, reverse=True)),
+    default="heartbeat",
+    show_default=True,
     help="The group layer: the built-in one, or Corosync if it is installed.",
-)  # fmt: skip
+)
 named = click.option("--name", default=NAME_DEFAULT, show_default=True, help="The name of the laboratory.")
-chosen = click.option("--name", default=NAME_DEFAULT, help=f"The laboratory. Default: {NAME_DEFAULT}, else the only one that is up.")
+chosen = click.option(
+    "--name", default=NAME_DEFAULT, help=f"The laboratory. Default: {NAME_DEFAULT}, else the only one that is up."
+)
 
 
 @click.command()
-@click.option("--keep", is_flag=True, help="Leave the cluster running. `quorate lab --help` shows what you can do with it.")
+@click.option(
+    "--keep", is_flag=True, help="Leave the cluster running. `quorate lab --help` shows what you can do with it."
+)
 @click.option("--console", is_flag=True, help="As --keep, and print a link to the console for this machine's browser.")
-@click.option("--engine", default="heartbeat", show_default=True, help=f"The group layer: {' or '.join(sorted(demonstration.STACKS))}.")
+@click.option(
+    "--engine",
+    default="heartbeat",
+    show_default=True,
+    help=f"The group layer: {' or '.join(sorted(demonstration.STACKS))}.",
+)
 def demo(keep: bool, console: bool, engine: str) -> int:
     """Show a takeover: start a cluster on this machine, and kill its active node.
 
@@ -151,12 +167,19 @@ def lab() -> None:
 
 @lab.command()
 @named
-@click.option("--nodes", help="The names of the nodes, separated by commas. Default: the nodes of the CIB, else n1,n2,n3.")
 @click.option(
-    "--cib", type=click.Path(exists=True, dir_okay=False, path_type=Path),
+    "--nodes", help="The names of the nodes, separated by commas. Default: the nodes of the CIB, else n1,n2,n3."
+)
+@click.option(
+    "--cib",
+    type=click.Path(exists=True, dir_okay=False, path_type=Path),
     help="Your configuration, from `cibadmin --query > FILE`.",
 )
-@click.option("--real-agents", is_flag=True, help="Run the real services of --cib, and let all services change the files of this machine.")
+@click.option(
+    "--real-agents",
+    is_flag=True,
+    help="Run the real services of --cib, and let all services change the files of this machine.",
+)
 @engines
 def up(name: str, nodes: str | None, cib: Path | None, real_agents: bool, engine: str) -> None:
     """Start a test cluster. With --cib it uses your own configuration, else it has only a fence device.
@@ -171,16 +194,22 @@ def up(name: str, nodes: str | None, cib: Path | None, real_agents: bool, engine
 
     def start() -> None:
         text = None if configuration is None else rehearsed(configuration, names, real_agents)
-        plan = dataclasses.replace(stack.plan(names, two_node=len(names) == 2, as_real=True), is_guarded=not real_agents)
+        plan = dataclasses.replace(
+            stack.plan(names, two_node=len(names) == 2, as_real=True), is_guarded=not real_agents
+        )
         laboratory = Laboratory(plan, detached=True, name=name)
         try:
             click.echo(f"Starting {', '.join(names)}")
             laboratory.power_on()
             stack.all_online(laboratory)
             if text is not None:
-                laboratory.run(names[0], ["cibadmin", "--replace", "--scope", "configuration", "--xml-pipe"], input=text)
+                laboratory.run(
+                    names[0], ["cibadmin", "--replace", "--scope", "configuration", "--xml-pipe"], input=text
+                )
             else:
-                laboratory.run(names[0], ["cibadmin", "--modify", "--allow-create", "--xml-text", first_configuration(names)])
+                laboratory.run(
+                    names[0], ["cibadmin", "--modify", "--allow-create", "--xml-text", first_configuration(names)]
+                )
         except BaseException:
             laboratory.close()
             raise
@@ -213,7 +242,9 @@ def list_() -> None:
     for name in up:
         laboratory = _done(lambda name=name: Laboratory.named(name))  # type: ignore[misc]
         states = laboratory.order("state")["nodes"]
-        click.echo(f"{name}: " + ", ".join(f"{node} {_state(state, laboratory.plan)}" for node, state in states.items()))
+        click.echo(
+            f"{name}: " + ", ".join(f"{node} {_state(state, laboratory.plan)}" for node, state in states.items())
+        )
         laboratory.leave()
     if not up:
         click.echo(f"No laboratory is up: start one with `{typed()} lab up`", err=True)
@@ -232,7 +263,14 @@ def enter(name: str, node: str, command: tuple[str, ...]) -> None:
     """Open a shell on NODE, or run COMMAND there."""
     command = command[command[:1] == ("--",) :]  # as after `ssh` and `docker exec`
     laboratory = _laboratory(name, node)
-    argv = [*_done(lambda: laboratory.enter_command(node)), "sh", "-c", 'cd; exec "$@"', "sh", *(command or ("bash", "--norc"))]
+    argv = [
+        *_done(lambda: laboratory.enter_command(node)),
+        "sh",
+        "-c",
+        'cd; exec "$@"',
+        "sh",
+        *(command or ("bash", "--norc")),
+    ]
     os.execvpe(argv[0], argv, {**laboratory.environment(), "TERM": os.environ.get("TERM", "dumb"), "PS1": f"{node}# "})
 
 
@@ -251,11 +289,24 @@ def _on_nodes(name: str, help: str, told: str, act: Callable[[Laboratory, str], 
         _done(on_each)
 
 
-_on_nodes("off", "Cut the power of each NODE, as if somebody pulled its plug. It stays off until `on`.",
-          "{node} has no power. It stays off until you switch it on, also if the cluster orders a reboot.", Laboratory.unplug)  # fmt: skip
-_on_nodes("on", "Switch on the power of each NODE, so that it boots.", "{node} has power, and boots.", Laboratory.power_on)
-_on_nodes("cut", "Unplug all network cables of each NODE.", "The network cables of {node} are unplugged.", Laboratory.cut)
-_on_nodes("heal", "Plug the network cables of each NODE in again.", "The network cables of {node} are plugged in.", Laboratory.heal)
+_on_nodes(
+    "off",
+    "Cut the power of each NODE, as if somebody pulled its plug. It stays off until `on`.",
+    "{node} has no power. It stays off until you switch it on, also if the cluster orders a reboot.",
+    Laboratory.unplug,
+)
+_on_nodes(
+    "on", "Switch on the power of each NODE, so that it boots.", "{node} has power, and boots.", Laboratory.power_on
+)
+_on_nodes(
+    "cut", "Unplug all network cables of each NODE.", "The network cables of {node} are unplugged.", Laboratory.cut
+)
+_on_nodes(
+    "heal",
+    "Plug the network cables of each NODE in again.",
+    "The network cables of {node} are plugged in.",
+    Laboratory.heal,
+)
 
 
 @lab.command()
@@ -273,7 +324,9 @@ def _laboratory(name: str, *nodes: str) -> Laboratory:
         name = up[0]  # nothing else can be meant
     laboratory = _done(lambda: Laboratory.named(name))
     if unknown := next((node for node in nodes if node not in laboratory.plan.nodes), None):
-        raise click.UsageError(f"there is no node {unknown} in the laboratory {name}, but {', '.join(laboratory.plan.nodes)}")
+        raise click.UsageError(
+            f"there is no node {unknown} in the laboratory {name}, but {', '.join(laboratory.plan.nodes)}"
+        )
     return laboratory
 
 

@@ -19,7 +19,9 @@ class ControlGroup:
         self.name = PREFIX + name
         self._above = -1
         try:
-            self._above = os.open(_own(), os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)  # found when the mounts have changed
+            self._above = os.open(
+                _own(), os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC
+            )  # found when the mounts have changed
             self._sweep()
             os.mkdir(self.name, dir_fd=self._above)
             self.is_there = True

@@ -51,7 +51,9 @@ def _copy(handle: int, source: str, target: str, depth: int, *, with_files: bool
         for name in names if depth else ():
             try:
                 with _opened(name, os.O_PATH | os.O_NOFOLLOW, handle) as entry:
-                    _copy(entry, os.path.join(source, name), os.path.join(target, name), depth - 1, with_files=with_files)
+                    _copy(
+                        entry, os.path.join(source, name), os.path.join(target, name), depth - 1, with_files=with_files
+                    )
             except OSError as error:
                 if error.errno not in _GONE_OR_CLOSED:
                     raise
@@ -84,5 +86,9 @@ def _copy_acls(source: str, target: str) -> None:
         try:
             os.setxattr(target, name, os.getxattr(source, name))
         except OSError as error:
-            if error.errno not in (errno.ENODATA, errno.ENOTSUP, errno.EINVAL):  # it has none, or names users of another namespace
+            if error.errno not in (
+                errno.ENODATA,
+                errno.ENOTSUP,
+                errno.EINVAL,
+            ):  # it has none, or names users of another namespace
                 raise

@@ -27,7 +27,6 @@ from .stacks.configuration import WEB_RESOURCES, plain_server, plain_server_file
 from .stacks.quorate import BIN
 from .timeline import Holding, Outage
 
-# ---- the story -------------------------------------------------------------------------------------------------------
 # The story of a fault, from what the laboratory, the nodes' logs, the observers and the client wrote down. Pure.
 
 
@@ -85,7 +84,9 @@ def switch_steps(events: Iterable[Mapping[str, Any]], since: int) -> list[StoryS
         if event["t"] < since:
             continue
         if event["event"] == "switch-order":
-            found.append(StoryStep(event["t"], event["by"], f"orders the power switch: {event['action']} {event['plug']}"))
+            found.append(
+                StoryStep(event["t"], event["by"], f"orders the power switch: {event['action']} {event['plug']}")
+            )
         elif event["event"] == "switch-confirmed":
             found.append(StoryStep(event["t"], "switch", f"confirms: {event['action']} {event['plug']}"))
     return found
@@ -109,9 +110,6 @@ def _client_steps(outage: Outage) -> list[StoryStep]:
 
 def story_text(steps: Iterable[StoryStep], zero: int) -> str:
     return "\n".join(f"  {(step.at - zero) / 1e9:+8.3f} s  {step.who:7} {step.what}" for step in sorted(steps))
-
-
-# ---- the demonstration -----------------------------------------------------------------------------------------------
 
 
 NAME = "demo"
@@ -185,7 +183,9 @@ def strike(stack: QuorateStack, lab: Laboratory, victim: str) -> str:
     say("")
     load, processors = os.getloadavg()[0], os.cpu_count() or 1
     if load > BUSY_LOAD * processors:
-        say(f"This machine is busy (load {load:.0f} on {processors} processors). That makes the outage longer than usual.")
+        say(
+            f"This machine is busy (load {load:.0f} on {processors} processors). That makes the outage longer than usual."
+        )
     return (
         f"outage: {outage.duration_ns / 1e9:.2f} s (client outside: last answer from {outage.last_good.answer}, "
         f"first from {outage.first_good.answer}; {victim} killed, fenced, then taken over; never two holders of {FLOATING})"
@@ -195,9 +195,10 @@ def strike(stack: QuorateStack, lab: Laboratory, victim: str) -> str:
 def judge(lab: Laboratory, victim: str, struck: int) -> None:
     """What must be true besides the client's being served again."""
     confirmed = [
-        event["t"] for event in lab.events()
+        event["t"]
+        for event in lab.events()
         if event["event"] == "switch-confirmed" and event["plug"] == victim and event["t"] >= struck
-    ]  # fmt: skip
+    ]
     if not confirmed:
         raise DemoError(f"{victim} was not fenced")
     taken = [each.begin for held in lab.holdings(FLOATING).values() for each in held if each.begin >= struck]
@@ -225,8 +226,12 @@ def console_link(stack: QuorateStack, lab: Laboratory, node: str) -> str:
     ports = [f"{name}={CONSOLE_PORT + number}" for number, name in enumerate(lab.plan.nodes, 1)]
     relay = subprocess.Popen(
         python.module("quorate.lab.relay", lab.directory, *ports),
-        stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True, start_new_session=True,
-    )  # fmt: skip
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.DEVNULL,
+        text=True,
+        start_new_session=True,
+    )
     assert relay.stdout is not None
     found = dict(each.split("=") for each in relay.stdout.readline().split())
     if node not in found:
@@ -281,10 +286,14 @@ def show(engine: str, keep: bool, console: bool = False) -> int:
     if keep:
         survivor = next(node for node in NODES if lab.is_on(node))
         say("The cluster is left up; the killed node is off. Look around with:")
-        say(f"  {typed()} lab enter --name {NAME} {survivor}            (then crm_mon -1, ip addr, ps ax, less /var/log/boot-0.log)")
+        say(
+            f"  {typed()} lab enter --name {NAME} {survivor}            (then crm_mon -1, ip addr, ps ax, less /var/log/boot-0.log)"
+        )
         say(f"  {typed()} lab on | off | cut | heal --name {NAME} NODE")
         say(f"  {typed()} lab down --name {NAME}                (ends it)")
         if console:
-            say(f"The console, for this machine's browser. The link works once, within 5 minutes:\n  {console_link(stack, lab, survivor)}")
+            say(
+                f"The console, for this machine's browser. The link works once, within 5 minutes:\n  {console_link(stack, lab, survivor)}"
+            )
     say(line)
     return 0

@@ -25,7 +25,6 @@ from .machine import HERE, IsolatedProcess, LaboratoryError, Machine, ip
 from .observer import be_punctual
 from .plan import CLIENT, Plan
 
-# ---- the power switch ------------------------------------------------------------------------------------------------
 # The power switch that fence agents talk to: it really cuts a node's power, and confirms only when nothing of it is left.
 # One Unix socket for each node (bound into it at /run/laboratory/power), so that the switch knows who asks and can be made unreachable
 # for one node. A request is a line `ACTION [PLUG]`, the answer lines: `ok`, `on`, `off`, names, or `error TEXT`. Modes of a plug, for
@@ -128,7 +127,6 @@ class PowerSwitch:
             self._log("power", node=machine.name, on=True, by=asker)
 
 
-# ---- serial cables ---------------------------------------------------------------------------------------------------
 # A null-modem cable between two nodes: two pseudo-terminals and a pump that is as slow as the line.
 
 
@@ -172,9 +170,6 @@ class _NullModem:
                 pass  # nobody reads at the other end: a line has no memory
         self._loop.remove_reader(source)
         self._loop.call_later(len(data) / BYTES_PER_SECOND, self._loop.add_reader, source, self._pump, number)
-
-
-# ---- the keeper ------------------------------------------------------------------------------------------------------
 
 
 Answer = Any
@@ -255,8 +250,6 @@ class Keeper:
             writer.write(json.dumps(answer).encode() + b"\n")
             await writer.drain()
 
-    # ---- orders -----------------------------------------------------------------------------------------------------
-
     async def do_power(self, node: str, on: bool, unplugged: bool = False) -> None:
         machine = self.machines[node]
         (self.switch.unplugged.add if unplugged else self.switch.unplugged.discard)(node)
@@ -329,7 +322,9 @@ class Keeper:
         await self.execute("nsenter", f"--net=/proc/{process.host_pid}/ns/net", *argv)
 
     async def execute(self, *argv: str) -> None:
-        done = await asyncio.create_subprocess_exec(*argv, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT)
+        done = await asyncio.create_subprocess_exec(
+            *argv, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT
+        )
         output, _ = await done.communicate()
         if done.returncode:
             raise LaboratoryError(f"{' '.join(argv)}: {output.decode().strip()}")

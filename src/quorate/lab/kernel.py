@@ -61,9 +61,13 @@ def set_writable(path: str, writable: bool) -> None:
     set_, clear = (0, MOUNT_ATTR_RDONLY) if writable else (MOUNT_ATTR_RDONLY, 0)
     attributes = (ctypes.c_uint64 * 4)(set_, clear, 0, 0)  # struct mount_attr
     result = _libc.syscall(
-        ctypes.c_long(MOUNT_SETATTR), ctypes.c_int(-1), path.encode(), ctypes.c_uint(AT_RECURSIVE), attributes,
+        ctypes.c_long(MOUNT_SETATTR),
+        ctypes.c_int(-1),
+        path.encode(),
+        ctypes.c_uint(AT_RECURSIVE),
+        attributes,
         ctypes.c_size_t(ctypes.sizeof(attributes)),
-    )  # fmt: skip
+    )
     _checked(result, f"mount_setattr {path}")
 
 

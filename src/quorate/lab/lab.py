@@ -32,7 +32,9 @@ from .timeline import Holding, Outage, Request, holdings, longest_outage, overla
 
 PLACE = "/var/tmp"  # a disk, so that fsync costs what it costs
 NAMED = "q-lab-"
-PATIENCE_SECONDS = 120.0  # what everything that is waited for is given at least: a busy machine is no fault of the nodes
+PATIENCE_SECONDS = (
+    120.0  # what everything that is waited for is given at least: a busy machine is no fault of the nodes
+)
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _OWN = os.path.dirname(__file__) + "/"  # where the programs are that every node has: its init and the observer
 
@@ -106,7 +108,9 @@ class Laboratory:
         if problem:
             raise LaboratoryError(problem)
         self.plan = plan
-        self.directory = directory or (make_named(name) if name else tempfile.mkdtemp(prefix=f"q-{os.getpid()}-", dir=PLACE))
+        self.directory = directory or (
+            make_named(name) if name else tempfile.mkdtemp(prefix=f"q-{os.getpid()}-", dir=PLACE)
+        )
         os.chmod(self.directory, 0o700)  # the nodes reach their disks through bind mounts
         self._detached = detached
         self._control: socket.socket | None = None
@@ -126,7 +130,11 @@ class Laboratory:
     @classmethod
     def named(cls, name: str) -> Laboratory:
         if name not in (up := left_up()):
-            known = f"there is {' and '.join(up)}: name it with --name" if up else f"start it with `{typed()} lab up --name {name}`"
+            known = (
+                f"there is {' and '.join(up)}: name it with --name"
+                if up
+                else f"start it with `{typed()} lab up --name {name}`"
+            )
             raise LaboratoryError(f"No laboratory {name} is up; {known}")
         return cls.existing(f"{PLACE}/{NAMED}{name}")
 
@@ -241,8 +249,6 @@ class Laboratory:
             raise LaboratoryError(answer["error"])
         return answer["result"]
 
-    # ---- power, cables --------------------------------------------------------------------------------------------
-
     def power_on(self, *nodes: str) -> None:
         for node in nodes or self.plan.nodes:
             self.order("power", node=node, on=True)
@@ -298,8 +304,6 @@ class Laboratory:
     def switch_reachable(self, node: str, reachable: bool) -> None:
         self.order("switch_reach", node=node, reachable=reachable)
 
-    # ---- inside nodes ---------------------------------------------------------------------------------------------
-
     def enter_command(self, node: str) -> list[str]:
         pid = self.state(node)["pid"]
         if not pid:
@@ -322,9 +326,13 @@ class Laboratory:
         """Run a command on a node. `timeout`: at least `PATIENCE_SECONDS` are given."""
         done = subprocess.run(
             self.enter_command(node) + list(argv),
-            env=self.environment(), capture_output=True, text=True, timeout=max(timeout, PATIENCE_SECONDS), check=False,
+            env=self.environment(),
+            capture_output=True,
+            text=True,
+            timeout=max(timeout, PATIENCE_SECONDS),
+            check=False,
             **({"input": input} if input is not None else {"stdin": subprocess.DEVNULL}),
-        )  # fmt: skip
+        )
         if check and done.returncode:
             raise LaboratoryError(
                 f"{node}: {' '.join(argv)}: exit {done.returncode}: {(done.stderr + done.stdout).strip()[-1500:]}"
@@ -372,8 +380,6 @@ class Laboratory:
                 with open(os.path.join(self.directory, node, name, path[len(place) :]), errors="replace") as file:
                     return file.read()
         raise LaboratoryError(f"{path} is not on a node's disk")
-
-    # ---- outside and records --------------------------------------------------------------------------------------
 
     def client_start(self, address: str, port: int = 80, path: str = "/", every_ms: float = 50) -> None:
         """Start a client that keeps asking an address by HTTP. `every_ms`: an outage is measured to within so much; each request costs the

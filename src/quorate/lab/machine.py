@@ -27,9 +27,14 @@ class LaboratoryError(Exception):
 async def ip(*commands: str, may_be_gone: bool = False) -> None:
     """Run `ip` commands in the keeper's network namespace."""
     process = await asyncio.create_subprocess_exec(
-        "ip", "-force", "-batch", "-",
-        stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT,
-    )  # fmt: skip
+        "ip",
+        "-force",
+        "-batch",
+        "-",
+        stdin=asyncio.subprocess.PIPE,
+        stdout=asyncio.subprocess.PIPE,
+        stderr=asyncio.subprocess.STDOUT,
+    )
     output, _ = await process.communicate("\n".join(commands).encode())
     harmless = (b"No such device", b"Cannot find device", b"Command failed -")
     if may_be_gone and all(any(text in line for text in harmless) for line in output.splitlines()):
@@ -58,8 +63,11 @@ class IsolatedProcess:
         with open(log, "ab") as errors:
             process = await asyncio.create_subprocess_exec(
                 *python.file(*argv),
-                stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.PIPE, stderr=errors, start_new_session=True,
-            )  # fmt: skip
+                stdin=asyncio.subprocess.PIPE,
+                stdout=asyncio.subprocess.PIPE,
+                stderr=errors,
+                start_new_session=True,
+            )
         self = cls(process)
         self.pid = int(await self.expect("child", log))
         self.host_pid = int(await self.expect("built", log))
@@ -139,7 +147,9 @@ class Machine:
         copy_settings("/etc", f"{self.directory}/etc")
         for place, name in (("/var/lib", "lib"), ("/var/log", "log")):
             copy_directories(place, f"{self.directory}/{name}", depth=2)
-        if not os.path.exists(f"{self.directory}/etc/shadow"):  # a user may not read it, and `su` wants an entry for each user
+        if not os.path.exists(
+            f"{self.directory}/etc/shadow"
+        ):  # a user may not read it, and `su` wants an entry for each user
             with open("/etc/passwd") as users:
                 self.write("/etc/shadow", "".join(f"{line.partition(':')[0]}:*:::::::\n" for line in users), 0o600)
         hosts = ["127.0.0.1 localhost"]
@@ -254,7 +264,11 @@ class Machine:
         if self.faces is None or not self.faces.is_on:
             return []
         numbers = [self.plan.networks.index(name) for name in self.plan.direct]
-        return [f"link set v{self.faces.number}-{n} {'up' if up else 'down'}" for n in numbers if n not in self.cut | self.faces.cut]
+        return [
+            f"link set v{self.faces.number}-{n} {'up' if up else 'down'}"
+            for n in numbers
+            if n not in self.cut | self.faces.cut
+        ]
 
     async def power_off(self) -> None:
         """Switch the machine off. Returns when no process of the node and no interface of it is left."""

@@ -192,8 +192,11 @@ def serve(spec: dict[str, Any]) -> None:
         with open(f"/var/log/boot-{number}.log", "ab") as log:
             subprocess.Popen(
                 [part.replace("{node}", spec["node"]) for part in argv],
-                stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True,
-            )  # fmt: skip
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                start_new_session=True,
+            )
     signal.signal(kernel.PAUSE, lambda *_: signal_all(signal.SIGSTOP))
     signal.signal(kernel.RESUME, lambda *_: signal_all(signal.SIGCONT))
     print("ready", flush=True)

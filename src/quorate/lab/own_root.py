@@ -23,7 +23,13 @@ from collections.abc import Iterable, Iterator
 
 MAPPING = ("--user", "--map-root-user", "--map-auto")  # with the other users of the nodes, by /etc/subuid
 OWNERS = "QUORATE_LABORATORY_OWNERS"  # a namespace shows the owners of the machine's directories as nobody, so they are handed in
-OWNED = ("/run/*", "/var/lib/*", "/var/lib/*/*", "/var/log/*", "/var/log/*/*")  # the directories with which a node begins
+OWNED = (
+    "/run/*",
+    "/var/lib/*",
+    "/var/lib/*/*",
+    "/var/log/*",
+    "/var/log/*/*",
+)  # the directories with which a node begins
 RANGES = {"/etc/subuid": "--add-subuids", "/etc/subgid": "--add-subgids"}  # with the option of usermod
 _FIRST_ID, _IDS = 100_000, 65_536  # as useradd gives them out
 AS_ROOT = "Type the same as root (sudo)."
@@ -58,8 +64,12 @@ def _owned() -> Iterator[tuple[str, tuple[int, int]]]:
 def _problem() -> str | None:
     if shutil.which("unshare") is None or shutil.which("newuidmap") is None:
         return f"Without root, the laboratory needs the commands unshare and newuidmap: apt-get install util-linux uidmap. {AS_ROOT}"
-    with tempfile.TemporaryFile("w+") as told:  # no pipe: a refused `unshare` leaves a child, which keeps it open and never ends
-        tried = subprocess.Popen(["unshare", *MAPPING, "--net", "true"], stdout=told, stderr=told, start_new_session=True)
+    with tempfile.TemporaryFile(
+        "w+"
+    ) as told:  # no pipe: a refused `unshare` leaves a child, which keeps it open and never ends
+        tried = subprocess.Popen(
+            ["unshare", *MAPPING, "--net", "true"], stdout=told, stderr=told, start_new_session=True
+        )
         code = tried.wait()
         with contextlib.suppress(ProcessLookupError):
             os.killpg(tried.pid, signal.SIGKILL)
@@ -79,7 +89,9 @@ def _without_range() -> str | None:
     except KeyError:
         return None
     rows = {file: _rows(file) for file in RANGES}
-    lacking = [file for file, found in rows.items() if not any(owner in (name, str(os.getuid())) for owner, _, _ in found)]
+    lacking = [
+        file for file, found in rows.items() if not any(owner in (name, str(os.getuid())) for owner, _, _ in found)
+    ]
     if not lacking:
         return None
     first = max((_FIRST_ID, *(int(begin) + int(count) for found in rows.values() for _, begin, count in found)))
@@ -106,5 +118,7 @@ def _keeper(control: str) -> int:
             probe.connect(control)
         except OSError:
             return 0
-        pid: int = struct.unpack("3i", probe.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, struct.calcsize("3i")))[0]
+        pid: int = struct.unpack("3i", probe.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, struct.calcsize("3i")))[
+            0
+        ]
         return pid

@@ -39,7 +39,9 @@ class Plan:
     keep_paths: tuple[str, ...] = ()  # stay visible although they lie under /tmp, /run, ... (the checkout)
     environment: dict[str, str] = field(default_factory=dict)
     sbin: dict[str, str] = field(default_factory=dict)  # name -> path: programs added to /usr/sbin of every node
-    direct: tuple[str, ...] = ()  # networks of two nodes that are a cable without a switch: without the other machine it has no carrier
+    direct: tuple[
+        str, ...
+    ] = ()  # networks of two nodes that are a cable without a switch: without the other machine it has no carrier
     is_guarded: bool = False  # the nodes cannot write the files of this machine, only those on their own disks
     switch_delay_s: float = 0.0  # what the power switch takes from the order to the confirmation at least
     boot_s: float = 0.0  # and for how long a machine that it restarts is gone at least
@@ -63,5 +65,7 @@ class Plan:
         for key in ("nodes", "networks", "observe", "keep_paths", "direct"):
             raw[key] = tuple(raw[key])
         raw["boot"] = tuple(tuple(argv) for argv in raw["boot"])
-        raw["node_boot"] = {node: tuple(tuple(argv) for argv in boot) for node, boot in raw.get("node_boot", {}).items()}
+        raw["node_boot"] = {
+            node: tuple(tuple(argv) for argv in boot) for node, boot in raw.get("node_boot", {}).items()
+        }
         return cls(**raw)

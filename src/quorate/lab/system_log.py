@@ -9,11 +9,16 @@ import time
 
 DEVICE, FILE = "/dev/log", "/var/log/syslog"
 BYTES_MAX = 8_192
-_HEAD = re.compile(r"(?:<\d{1,3}>)?(?:[A-Z][a-z]{2} [ \d]\d \d\d:\d\d:\d\d )?")  # priority and time, as syslog(3) writes them
+_HEAD = re.compile(
+    r"(?:<\d{1,3}>)?(?:[A-Z][a-z]{2} [ \d]\d \d\d:\d\d:\d\d )?"
+)  # priority and time, as syslog(3) writes them
 
 
 def main() -> None:
-    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as door, open(FILE, "a", buffering=1, encoding="utf-8") as file:
+    with (
+        socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as door,
+        open(FILE, "a", buffering=1, encoding="utf-8") as file,
+    ):
         door.bind(DEVICE)
         os.chmod(DEVICE, 0o666)
         while True:

@@ -23,10 +23,9 @@ from quorate.model.sentences import Said, Sentence
 from quorate.model.shared_settings import SHARED_KEYS
 from quorate.model.words import readable
 
-# ---- synchronisation --------------------------------------------------------------------------------------------
-
-
-MAJORITY_STEP = 1_000_000  # epochs of a majority's views are multiples of it, those of others come one by one in between
+MAJORITY_STEP = (
+    1_000_000  # epochs of a majority's views are multiples of it, those of others come one by one in between
+)
 
 
 class Position(msgspec.Struct, frozen=True, array_like=True, order=True):
@@ -44,10 +43,14 @@ class Position(msgspec.Struct, frozen=True, array_like=True, order=True):
 
 REMOTE_NODES = 1  # remote nodes, and a token that adapts
 HANDOVERS = 2  # the history of a node holds when `quorate reload` replaces its manager
-TRUE_HISTORIES = 3  # what a cut-off host did on its remote nodes is looked for; a monitor that was ended is not shown as under way
+TRUE_HISTORIES = (
+    3  # what a cut-off host did on its remote nodes is looked for; a monitor that was ended is not shown as under way
+)
 RETURNS_ALIVE = 4  # what runs on a node that counted as off, and was not, is looked for
 AWAITED_REMOTES = 5  # a remote node that has left is not connected before it answers again
-REFUTED_FENCINGS = 6  # a device that declared a node off which returns alive is remembered; a node that leaves holds no mere questions
+REFUTED_FENCINGS = (
+    6  # a device that declared a node off which returns alive is remembered; a node that leaves holds no mere questions
+)
 ORDERS_END = 7  # a fencing that is being carried out when its target boots comes to its own end
 UNSEEN_FAILURES = 7  # where an agent only fails since the node has booted, nothing is thought to run
 MEASURED_FENCINGS = 7  # how long a fence device needed stands in the state
@@ -59,8 +62,12 @@ DRILLS = 8  # a courier answers whether its node could start a service
 UPDATES = 8  # an update of the nodes stands in a set of the cluster's own, and the scheduler knows its marks
 BUNDLES = 8  # the containers of bundles are guest nodes, and run what is inside
 FORMER_NAMES = 9  # a node that joins under the name that it had before it was renamed brings no history
-PROMISES = 10  # nodes state self-fencing promises, and an absent node is settled for one holder of an arbiter's grant only
-MEMBERS_PRIVACY = 11  # only members decide which attributes are private on members; a remote node decides that for itself alone
+PROMISES = (
+    10  # nodes state self-fencing promises, and an absent node is settled for one holder of an arbiter's grant only
+)
+MEMBERS_PRIVACY = (
+    11  # only members decide which attributes are private on members; a remote node decides that for itself alone
+)
 # The newest that this release knows. A shared setting is one, too.
 RULES = max(MEMBERS_PRIVACY, *(key.rules for key in SHARED_KEYS.values()))
 
@@ -171,9 +178,6 @@ class Part(msgspec.Struct, frozen=True, kw_only=True, tag="part"):
     number: int  # 0 .. count-1
     count: int
     data: bytes
-
-
-# ---- entries ----------------------------------------------------------------------------------------------------
 
 
 def coded(said: Said) -> Sentence | msgspec.UnsetType:
@@ -319,7 +323,9 @@ class ActionResult(msgspec.Struct, frozen=True, kw_only=True, tag="result"):
     migrate_source: str | None = None
     migrate_target: str | None = None
     said: Sentence | msgspec.UnsetType = msgspec.UNSET
-    event: ServiceEvent | msgspec.UnsetType = msgspec.UNSET  # Earlier releases ignore it, and it changes no replicated state.
+    event: ServiceEvent | msgspec.UnsetType = (
+        msgspec.UNSET
+    )  # Earlier releases ignore it, and it changes no replicated state.
 
 
 def is_of(resource: str | None, id: str) -> bool:
@@ -520,24 +526,85 @@ class Noted(msgspec.Struct, frozen=True, kw_only=True, tag="note"):
 
 
 Entry = Union[
-    Change, AttributeUpdate, ActionRequest, ActionCancel, ActionResult, HistoryCleared, FenceRequest, FenceResult,
-    ManagerLapsed, PeerLapsed, ArbiterGrant, TakeoverWord, ShutdownAsked, ShutdownDone, IdleAsked, Noted,
-    PromiseStated, PromisesStored, LineageOpened,
+    Change,
+    AttributeUpdate,
+    ActionRequest,
+    ActionCancel,
+    ActionResult,
+    HistoryCleared,
+    FenceRequest,
+    FenceResult,
+    ManagerLapsed,
+    PeerLapsed,
+    ArbiterGrant,
+    TakeoverWord,
+    ShutdownAsked,
+    ShutdownDone,
+    IdleAsked,
+    Noted,
+    PromiseStated,
+    PromisesStored,
+    LineageOpened,
 ]
 ENTRY_TYPES = (
-    Change, AttributeUpdate, ActionRequest, ActionCancel, ActionResult, HistoryCleared, FenceRequest, FenceResult,
-    ManagerLapsed, PeerLapsed, ArbiterGrant, TakeoverWord, ShutdownAsked, ShutdownDone, IdleAsked, Noted,
-    PromiseStated, PromisesStored, LineageOpened,
+    Change,
+    AttributeUpdate,
+    ActionRequest,
+    ActionCancel,
+    ActionResult,
+    HistoryCleared,
+    FenceRequest,
+    FenceResult,
+    ManagerLapsed,
+    PeerLapsed,
+    ArbiterGrant,
+    TakeoverWord,
+    ShutdownAsked,
+    ShutdownDone,
+    IdleAsked,
+    Noted,
+    PromiseStated,
+    PromisesStored,
+    LineageOpened,
 )
 _OF_ITS_VIEW = (
-    ActionRequest, ActionCancel, FenceRequest, ManagerLapsed, PeerLapsed, ArbiterGrant, ShutdownDone, PromiseStated, PromisesStored,
+    ActionRequest,
+    ActionCancel,
+    FenceRequest,
+    ManagerLapsed,
+    PeerLapsed,
+    ArbiterGrant,
+    ShutdownDone,
+    PromiseStated,
+    PromisesStored,
     LineageOpened,
 )
 Message = Union[
-    Hello, Snapshot, Synced, Ack, Proceed, Part,
-    Change, AttributeUpdate, ActionRequest, ActionCancel, ActionResult, HistoryCleared, FenceRequest, FenceResult,
-    ManagerLapsed, PeerLapsed, ArbiterGrant, TakeoverWord, ShutdownAsked, ShutdownDone, IdleAsked, Noted,
-    PromiseStated, PromisesStored, LineageOpened,
+    Hello,
+    Snapshot,
+    Synced,
+    Ack,
+    Proceed,
+    Part,
+    Change,
+    AttributeUpdate,
+    ActionRequest,
+    ActionCancel,
+    ActionResult,
+    HistoryCleared,
+    FenceRequest,
+    FenceResult,
+    ManagerLapsed,
+    PeerLapsed,
+    ArbiterGrant,
+    TakeoverWord,
+    ShutdownAsked,
+    ShutdownDone,
+    IdleAsked,
+    Noted,
+    PromiseStated,
+    PromisesStored,
+    LineageOpened,
 ]
 
 

@@ -34,7 +34,9 @@ class Action(msgspec.Struct, frozen=True, kw_only=True):
 
     id: int
     kind: ActionKind
-    operation: str  # start, stop, monitor, promote, demote, notify, migrate_to, migrate_from, reload-agent, stonith, ...
+    operation: (
+        str  # start, stop, monitor, promote, demote, notify, migrate_to, migrate_from, reload-agent, stonith, ...
+    )
     key: str
     node: str | None = None
     node_uuid: str | None = None
@@ -75,8 +77,6 @@ class Graph(msgspec.Struct, frozen=True, kw_only=True):
     node_pending_timeout_ms: int = 0
     shutdown_lock_ms: int = 0
 
-
-# ---- as XML ----------------------------------------------------------------------------------------------------------
 
 FEATURE_SET = "3.20.0"
 _NAME = lazy_pattern(r"[A-Za-z_][A-Za-z0-9_.-]*")  # what may stand as an attribute's name; others become <param>
@@ -121,7 +121,7 @@ def _action(parent: etree._Element, action: Action, whole: bool) -> None:
     element.set("operation", action.operation)
     element.set("operation_key", action.key)
     if action.resource_long is not None and action.kind is not ActionKind.CLUSTER and action.resource is not None:
-        element.set("internal_operation_key", action.resource_long + action.key[len(action.resource):])
+        element.set("internal_operation_key", action.resource_long + action.key[len(action.resource) :])
     if action.node is not None:
         element.set("on_node", action.node)
     if action.node_uuid is not None:
@@ -154,7 +154,6 @@ def to_bytes(graph: Graph) -> bytes:
     return b"".join(to_pieces(graph))
 
 
-# ---- as text ----------------------------------------------------------------------------------------------------
 #
 # A cold start of a large cluster has a hundred thousand actions: written as text, a synapse at a time, they need neither
 # a second tree in memory nor the whole text at once. The bytes are those of `to_element` printed with indents.
@@ -182,8 +181,11 @@ def to_pieces(graph: Graph) -> Iterator[bytes]:
     starts = {action.id: _start(action) for synapse in graph.synapses for action in synapse.actions}
     for synapse in graph.synapses:
         priority = f' priority="{synapse.priority}"' if synapse.priority else ""
-        rows = [f'  <synapse id="{synapse.id}"{priority}>\n    <action_set>\n' if synapse.actions else
-                f'  <synapse id="{synapse.id}"{priority}>\n    <action_set/>\n']
+        rows = [
+            f'  <synapse id="{synapse.id}"{priority}>\n    <action_set>\n'
+            if synapse.actions
+            else f'  <synapse id="{synapse.id}"{priority}>\n    <action_set/>\n'
+        ]
         for action in synapse.actions:
             _whole(rows, starts[action.id], action)
         if synapse.actions:
@@ -203,7 +205,7 @@ def _start(action: Action) -> str:
     """The action's start tag, not closed."""
     text = f'<{action.kind.value} id="{action.id}" operation="{_quoted(action.operation)}" operation_key="{_quoted(action.key)}"'
     if action.resource_long is not None and action.kind is not ActionKind.CLUSTER and action.resource is not None:
-        text += f' internal_operation_key="{_quoted(action.resource_long + action.key[len(action.resource):])}"'
+        text += f' internal_operation_key="{_quoted(action.resource_long + action.key[len(action.resource) :])}"'
     if action.node is not None:
         text += f' on_node="{_quoted(action.node)}"'
     if action.node_uuid is not None:
@@ -218,8 +220,10 @@ def _whole(rows: list[str], start: str, action: Action) -> None:
     if action.kind is not ActionKind.PSEUDO and action.resource is not None and action.resource_class is not None:
         long = f' long-id="{_quoted(action.resource_long)}"' if action.resource_long is not None else ""
         provider = f' provider="{_quoted(action.resource_provider)}"' if action.resource_provider is not None else ""
-        rows.append(f'        <primitive id="{_quoted(action.resource)}"{long} class="{_quoted(action.resource_class)}"'
-                    f'{provider} type="{_quoted(action.resource_type or "")}"/>\n')
+        rows.append(
+            f'        <primitive id="{_quoted(action.resource)}"{long} class="{_quoted(action.resource_class)}"'
+            f'{provider} type="{_quoted(action.resource_type or "")}"/>\n'
+        )
     attributes = action.attributes
     search = _SPECIAL.search
     rows.append("        <attributes")

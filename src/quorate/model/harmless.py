@@ -57,7 +57,6 @@ def _referred_to(found: re.Match[str]) -> str:
     return f"&#x{ord(sign):X};" if len(sign) == 1 and "\x7f" <= sign < "\ud800" else _written_out(found)
 
 
-# ---- the encoding of output ------------------------------------------------------------------------------------------
 # The encoding in which a program of our own writes: the same for every command.
 
 
@@ -72,7 +71,6 @@ def speak(*streams: TextIO | None) -> None:
                 stream.reconfigure(encoding="utf-8", errors="surrogateescape")
 
 
-# ---- invisible characters in input -----------------------------------------------------------------------------------
 # Characters that nobody can see, in text that people type or paste: no-break spaces of web pages, signs without width, byte order marks.
 # `visible` reads them as what was meant: a space, a new line, or nothing. Between two letters of which neither is ASCII they stay: there
 # they belong to a text in another script, or to a picture that is made of several.
@@ -83,7 +81,11 @@ _LINE_ENDS = "\u2028\u2029"
 _WIDTHLESS = "\u00ad\u180e\u200b-\u200f\u202a-\u202e\u2060-\u2064\u2066-\u2069\ufeff"
 _RUN = f"[{_SPACES}{_LINE_ENDS}{_WIDTHLESS}]++"
 _MISREAD = lazy_pattern(rf"(?<![^\x00-\x7f]){_RUN}|{_RUN}(?![^\x00-\x7f])")
-_MEANINGS = ((lazy_pattern(f"[{_SPACES}]"), " "), (lazy_pattern(f"[{_LINE_ENDS}]"), "\n"), (lazy_pattern(f"[{_WIDTHLESS}]"), ""))
+_MEANINGS = (
+    (lazy_pattern(f"[{_SPACES}]"), " "),
+    (lazy_pattern(f"[{_LINE_ENDS}]"), "\n"),
+    (lazy_pattern(f"[{_WIDTHLESS}]"), ""),
+)
 
 
 def visible(text: str) -> str:

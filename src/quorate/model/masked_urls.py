@@ -12,11 +12,15 @@ _URL_PASSWORD = lazy_pattern(r"""(://[^\s/:?#\["]*+:)(?!\d+")([^\s/?#]+(?=@)|(?!
 _URL_QUERY = lazy_pattern(r"""(://[^\s?#;"]*+)([^\s"]*+)""")
 _PARAMETER_NAME = lazy_pattern(r"[?&;#]([\w.%\[\]-]++)=")
 _SECRET_VALUE = lazy_pattern(r"""[^&#]*[^&#',)>\\]""")  # a ";" may be part of it
-_SECRET_PARAMETERS = frozenset({"sig", "signature", "x-amz-signature", "x-goog-signature", "auth", "code", "jwt", "hmac", "pw"})
+_SECRET_PARAMETERS = frozenset(
+    {"sig", "signature", "x-amz-signature", "x-goog-signature", "auth", "code", "jwt", "hmac", "pw"}
+)
 
 
 def mask_urls(
-    text: str, hides: Callable[[str], bool] = names_a_secret, instead: Callable[[str, str], str] = lambda name, value: MASKED
+    text: str,
+    hides: Callable[[str], bool] = names_a_secret,
+    instead: Callable[[str, str], str] = lambda name, value: MASKED,
 ) -> str:
     """Return a text without the passwords and the secret query values of its URLs.
 

@@ -44,9 +44,14 @@ def on_disks(mountinfo: str, before: Iterable[Mount] = ()) -> Iterator[Mount]:
     failed = {source for source, mounts in by_source.items() if _has_failed(mounts, apart)}
     for each in found:
         yield Mount(
-            number=each.number, place=_plain(each.fields[4]), device=each.fields[2], kind=each.kind, source=_plain(each.source),
-            has_failed=each.source in failed, has_own_reason=each.number in apart,
-        )  # fmt: skip
+            number=each.number,
+            place=_plain(each.fields[4]),
+            device=each.fields[2],
+            kind=each.kind,
+            source=_plain(each.source),
+            has_failed=each.source in failed,
+            has_own_reason=each.number in apart,
+        )
 
 
 class _Line(NamedTuple):

@@ -6,7 +6,6 @@ from ipaddress import IPv4Address, IPv6Address
 
 import msgspec
 
-# ---- ICMP echo -------------------------------------------------------------------------------------------------------
 # ICMP echo for IPv4 and IPv6: the request as bytes, and what counts as its answer.
 # An answer counts only if it is a well-formed echo reply; whether it is the one that was asked for (identifier, sequence, payload,
 # sender) is for who asked. ICMPv6's checksum covers addresses and is the kernel's business, on both ways.
@@ -70,7 +69,6 @@ def _without_ip_header(packet: bytes) -> bytes | None:
     return packet[length:]
 
 
-# ---- ARP and Neighbour Discovery -------------------------------------------------------------------------------------
 # Who holds an address on this network: ARP (IPv4) and Neighbour Discovery (IPv6) packets.
 # Frames are Ethernet's. An answer is told as (address, MAC); two MACs for one address are an address used twice.
 # Source: RFC 826, RFC 5227 (probes), RFC 4861 sections 4.3, 4.4.

@@ -27,4 +27,8 @@ def summarize_promises(promises: Sequence[NodePromise]) -> tuple[Sentence, ...]:
 def _sentence(description: Sentence, nodes: Sequence[str], *, is_all: bool) -> Sentence:
     if len(nodes) == 1:
         return say("promise.of-node", node=nodes[0], promise=description)
-    return say("promise.of-all", promise=description) if is_all else say("promise.of-nodes", nodes=tuple(nodes), promise=description)
+    return (
+        say("promise.of-all", promise=description)
+        if is_all
+        else say("promise.of-nodes", nodes=tuple(nodes), promise=description)
+    )

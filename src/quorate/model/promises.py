@@ -43,7 +43,9 @@ class Promise(msgspec.Struct, frozen=True, kw_only=True):
         if not other.off_ms:
             return True
         is_in_time = 0 < self.off_ms <= other.off_ms and self.grace_ms <= other.grace_ms
-        return is_in_time and self.has_watchdog >= other.has_watchdog and self.resets_when_idle >= other.resets_when_idle
+        return (
+            is_in_time and self.has_watchdog >= other.has_watchdog and self.resets_when_idle >= other.resets_when_idle
+        )
 
 
 NOTHING = Promise()
@@ -93,19 +95,22 @@ class PromiseRecord(msgspec.Struct, frozen=True, kw_only=True):
     """The last known promise of one node."""
 
     promise: Promise
-    version: tuple[int, int, int] = (0, 0, 0)  # epoch, index in that view's log, and 1 if it is assumed; the highest is the latest
+    version: tuple[int, int, int] = (
+        0,
+        0,
+        0,
+    )  # epoch, index in that view's log, and 1 if it is assumed; the highest is the latest
     is_assumed: bool = False  # the node has not stated it: it follows from the options while the node was a member
     is_older_release: bool = False  # the node ran a release that states no promises
-
-
-# ---- shared memory ---------------------------------------------------------------------------------------------------
 
 
 class Renewals(msgspec.Struct, frozen=True, kw_only=True):
     """What the heartbeat engine knows about renewals. Times are BOOTTIME ns."""
 
     view: ViewId | None = None
-    peers: tuple[tuple[int, int], ...] = ()  # node id, and when this node sent the last heartbeat that the peer answered in the same view
+    peers: tuple[
+        tuple[int, int], ...
+    ] = ()  # node id, and when this node sent the last heartbeat that the peer answered in the same view
     manager_at: int = 0  # when this node's manager was last a member of the view
 
 
@@ -115,8 +120,12 @@ class VoteRule(msgspec.Struct, frozen=True, kw_only=True):
     votes: tuple[tuple[int, int], ...]  # node id and votes
     needed: int
     tie_breaker: int = 0  # the id of the node with which half of the nodes' votes are enough
-    blocking: int = 0  # so many votes of nodes are enough too, because they leave the other nodes no quorum; 0: none are
-    grants: tuple[tuple[int, int, int], ...] = ()  # when an arbiter was asked (BOOTTIME ns), its votes, and the id of the node that asked
+    blocking: int = (
+        0  # so many votes of nodes are enough too, because they leave the other nodes no quorum; 0: none are
+    )
+    grants: tuple[
+        tuple[int, int, int], ...
+    ] = ()  # when an arbiter was asked (BOOTTIME ns), its votes, and the id of the node that asked
 
 
 class FeederTerms(msgspec.Struct, frozen=True, kw_only=True):

@@ -64,9 +64,6 @@ def decode_readiness(data: bytes) -> Readiness:
     return decoded(_decoder, data)
 
 
-# ---- between a node's courier and the program that looks -------------------------------------------------------------
-
-
 class Candidate(msgspec.Struct, frozen=True, kw_only=True):
     """A primitive as its agent would be called. `defaults`: of the agent's metadata, for parameters that are not given. `program`: the
     agent's file; "" where there is none. `environment`: of the agent, with the secrets."""

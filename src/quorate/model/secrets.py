@@ -55,7 +55,18 @@ def names_a_secret(name: str) -> bool:
     return _SECRET_NAME.fullmatch(name) is not None or _SECRET_NAME.fullmatch(_NEW_WORD.sub("_", name)) is not None
 
 
-_WORDS = ("pass", "secret", "token", "credential", "authorization", "key", "pwd", "psk", "pin", "community")  # one is in each such name
+_WORDS = (
+    "pass",
+    "secret",
+    "token",
+    "credential",
+    "authorization",
+    "key",
+    "pwd",
+    "psk",
+    "pin",
+    "community",
+)  # one is in each such name
 
 
 def permission_xpath() -> str:

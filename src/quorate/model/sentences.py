@@ -46,6 +46,12 @@ def with_texts(said: Sentence, change: Callable[[str], str]) -> Sentence:
     def changed(field: Field) -> Field:
         if isinstance(field, tuple):
             return tuple(with_texts(each, change) if isinstance(each, Sentence) else change(each) for each in field)
-        return with_texts(field, change) if isinstance(field, Sentence) else change(field) if isinstance(field, str) else field
+        return (
+            with_texts(field, change)
+            if isinstance(field, Sentence)
+            else change(field)
+            if isinstance(field, str)
+            else field
+        )
 
     return Sentence(said.code, {name: changed(field) for name, field in said.fields.items()})

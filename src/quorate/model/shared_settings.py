@@ -14,11 +14,15 @@ class SharedKey(msgspec.Struct, frozen=True, kw_only=True):
     """The declaration of a shared setting. The field itself gives the name, the default and the type: int, bool or str."""
 
     text: str  # for the reference page
-    rules: int  # a number of its own among the rules in `entries`: it keeps its default until all members know these rules
+    rules: (
+        int  # a number of its own among the rules in `entries`: it keeps its default until all members know these rules
+    )
     minimum: int | None = None
     maximum: int | None = None
     values: tuple[Any, ...] = ()  # if only these are allowed
-    during_change: Callable[[Any, Any], Any] = lambda new, former: new  # what counts while some nodes may still use the former value
+    during_change: Callable[[Any, Any], Any] = lambda new, former: (
+        new
+    )  # what counts while some nodes may still use the former value
 
 
 def longer_or_off(one_ms: int, other_ms: int) -> int:
@@ -52,4 +56,6 @@ SHARED_DEFAULTS = msgspec.structs.asdict(SharedSettings())
 
 def not_at_default(settings: SharedSettings) -> dict[str, Any]:
     """The shared settings that are set, with their values."""
-    return {name: getattr(settings, name) for name, default in SHARED_DEFAULTS.items() if getattr(settings, name) != default}
+    return {
+        name: getattr(settings, name) for name, default in SHARED_DEFAULTS.items() if getattr(settings, name) != default
+    }

@@ -102,10 +102,18 @@ def storage_of(root: Element) -> Storage:
         return Storage()
     templates = {each.get("id"): each for each in root.iterfind("configuration/resources/template")}
     found = [(each, templates.get(each.get("template"))) for each in primitives]
-    raids = [(each.get("id", ""), written_parameters(each, template)) for each, template in found if is_agent(each, template, RAID)]
+    raids = [
+        (each.get("id", ""), written_parameters(each, template))
+        for each, template in found
+        if is_agent(each, template, RAID)
+    ]
     volumes = list(_volumes(found))
     ports = _ports(found)
-    locations = [each for each in root.iterfind("configuration/constraints/rsc_location") if not each.get("id", "").startswith(MOVE)]
+    locations = [
+        each
+        for each in root.iterfind("configuration/constraints/rsc_location")
+        if not each.get("id", "").startswith(MOVE)
+    ]
     return Storage(
         sets=tuple(
             StorageSet(
@@ -121,7 +129,11 @@ def storage_of(root: Element) -> Storage:
             for resource, given in raids
             if given.get("set")
         ),
-        controllers={given["controller"]: resource for resource, given in raids if given.get("controller") and not given.get("set")},
+        controllers={
+            given["controller"]: resource
+            for resource, given in raids
+            if given.get("controller") and not given.get("set")
+        },
         monitored=tuple(ports.values()),
     )
 
@@ -137,19 +149,33 @@ def _volumes(found: list[tuple[Element, Element | None]]) -> Iterator[tuple[str,
             given = written_parameters(primitive, template)
             clone = next((each.get("id", "") for each in primitive.iterancestors(*_CLONES)), "")
             name = given.get("volume", "")
-            yield given.get("set", ""), Volume(
-                name=name, front=primitive.get("id", ""), clone=clone, serial=given.get("serial", ""), user=given.get("user", ""),
-                clients=tuple(given.get("clients", "").replace(",", " ").split()),
-                known_as=given.get("known_as") or f"{given.get('set', '')}-{name}",
-            )  # fmt: skip
+            yield (
+                given.get("set", ""),
+                Volume(
+                    name=name,
+                    front=primitive.get("id", ""),
+                    clone=clone,
+                    serial=given.get("serial", ""),
+                    user=given.get("user", ""),
+                    clients=tuple(given.get("clients", "").replace(",", " ").split()),
+                    known_as=given.get("known_as") or f"{given.get('set', '')}-{name}",
+                ),
+            )
 
 
 def _shares(root: Element, name: str) -> Iterator[Share]:
     """File systems on the set's volume group, each with the export of its directory."""
     begins = (f"/dev/mapper/v{name}-", f"/dev/v{name}/")
     for group in root.iterfind("configuration/resources//group"):
-        inside = [(each.get("id") or "", each.get("type"), written_parameters(each)) for each in group.iterchildren("primitive")]
-        exports = {given.get("directory", ""): (id, given.get("clientspec", "")) for id, kind, given in inside if kind == NFS_EXPORT}
+        inside = [
+            (each.get("id") or "", each.get("type"), written_parameters(each))
+            for each in group.iterchildren("primitive")
+        ]
+        exports = {
+            given.get("directory", ""): (id, given.get("clientspec", ""))
+            for id, kind, given in inside
+            if kind == NFS_EXPORT
+        }
         addresses = tuple(id for id, kind, _ in inside if kind == ADDRESS)
         keeper = next((id for id, kind, _ in inside if kind == NFS_KEEPER), "")
         for id, kind, given in inside:
@@ -157,8 +183,16 @@ def _shares(root: Element, name: str) -> Iterator[Share]:
             if kind == MOUNT and device.startswith(begins) and directory in exports:
                 volume = device.removeprefix(begins[0]).removeprefix(begins[1]).replace("--", "-")
                 export, clients = exports[directory]
-                yield Share(name=volume, directory=directory, mount=id, export=export, group=group.get("id") or "", clients=clients,
-                            addresses=addresses, keeper=keeper)  # fmt: skip
+                yield Share(
+                    name=volume,
+                    directory=directory,
+                    mount=id,
+                    export=export,
+                    group=group.get("id") or "",
+                    clients=clients,
+                    addresses=addresses,
+                    keeper=keeper,
+                )
 
 
 def _ports(found: list[tuple[Element, Element | None]]) -> dict[str, Port]:
@@ -182,7 +216,10 @@ def _home(locations: list[Element]) -> str:
     wishes = [(score(each.get("score") or "0"), each.get("node") or "") for each in locations if each.get("node")]
     for rule in (rule for each in locations for rule in each.iterchildren("rule")):
         expressions = list(rule.iter("expression"))
-        if len(expressions) == 1 and (expressions[0].get("attribute"), expressions[0].get("operation")) == ("#uname", "eq"):
+        if len(expressions) == 1 and (expressions[0].get("attribute"), expressions[0].get("operation")) == (
+            "#uname",
+            "eq",
+        ):
             wishes.append((score(rule.get("score") or "0"), expressions[0].get("value") or ""))
     best = max((each for each, _ in wishes), default=0)
     return next(node for each, node in wishes if each == best) if best > 0 else ""

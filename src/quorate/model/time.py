@@ -20,7 +20,9 @@ from .zones import UTC, LocalTime, Zone, fixed, zone_of
 
 EPOCH_DAY = datetime.date(1970, 1, 1).toordinal()
 DAY = 86_400
-_FIRST, _END = ((datetime.date(year, 1, 1).toordinal() - EPOCH_DAY) * DAY for year in (2, 9999))  # a zone may still be added
+_FIRST, _END = (
+    (datetime.date(year, 1, 1).toordinal() - EPOCH_DAY) * DAY for year in (2, 9999)
+)  # a zone may still be added
 INTERVAL_MS_MAX = 100 * 365 * DAY * 1000  # so much from now on is still a moment in nanoseconds of 64 bits
 
 
@@ -78,7 +80,9 @@ def _parse_day(text: str) -> datetime.date:
 def other_day(text: str) -> Sentence | None:
     """What to say of a month without a day: ISO 8601 means its first day, and Pacemaker the day of the year with this number."""
     match = _MONTH.match(text.strip())
-    return None if match is None else say("values.month-or-day", text=match[0], first=f"{match[1]}-{int(match[2]):02}-01")
+    return (
+        None if match is None else say("values.month-or-day", text=match[0], first=f"{match[1]}-{int(match[2]):02}-01")
+    )
 
 
 def _as_meant(text: str) -> str:
@@ -168,9 +172,13 @@ def parse_duration(text: str) -> Duration:
         raise SaidError(say("values.no-duration", text=text))
     day_part, has_time, time_part = text[1:].partition("T")
     found: dict[str, int] = {}
-    for part, names in ((day_part, {"Y": "years", "M": "months", "W": "weeks", "D": "days",
-                                    "H": "hours", "S": "seconds"}),  # as in P10S, which is meant often
-                        (time_part, {"H": "hours", "M": "minutes", "S": "seconds"})):
+    for part, names in (
+        (
+            day_part,
+            {"Y": "years", "M": "months", "W": "weeks", "D": "days", "H": "hours", "S": "seconds"},
+        ),  # as in P10S, which is meant often
+        (time_part, {"H": "hours", "M": "minutes", "S": "seconds"}),
+    ):
         if "".join(number + unit for number, unit in _DURATION.findall(part)) != part:
             raise SaidError(say("values.no-duration", text=text))
         for number, unit in _DURATION.findall(part):
@@ -202,8 +210,12 @@ def add_duration(moment: int, span: Duration) -> int:
     except OverflowError:
         raise SaidError(say("values.beyond-calendar")) from None
     found = (
-        day_seconds(day) + rest + (span.weeks * 7 + span.days) * DAY
-        + span.hours * 3600 + span.minutes * 60 + span.seconds
+        day_seconds(day)
+        + rest
+        + (span.weeks * 7 + span.days) * DAY
+        + span.hours * 3600
+        + span.minutes * 60
+        + span.seconds
     )
     if not _FIRST <= found < _END:
         raise SaidError(say("values.beyond-calendar"))
@@ -236,8 +248,16 @@ def calendar_moment(moment: int, zone: Zone = UTC) -> CalendarMoment:
     day = datetime.date.fromordinal(days + EPOCH_DAY)
     week_year, week, week_day = day.isocalendar()
     return CalendarMoment(
-        day.year, day.month, day.day, day.timetuple().tm_yday, week_year, week, week_day,
-        rest // 3600, rest // 60 % 60, rest % 60,
+        day.year,
+        day.month,
+        day.day,
+        day.timetuple().tm_yday,
+        week_year,
+        week,
+        week_day,
+        rest // 3600,
+        rest // 60 % 60,
+        rest % 60,
     )
 
 

@@ -48,7 +48,14 @@ class UpdateStep(enum.Enum):
 
 
 OF_ALL = (UpdateStep.SURVEYING, UpdateStep.FETCHING)
-OF_ONE = (UpdateStep.CLEARING, UpdateStep.EMPTYING, UpdateStep.INSTALLING, UpdateStep.CHECKING, UpdateStep.RETURNING, UpdateStep.WATCHING)
+OF_ONE = (
+    UpdateStep.CLEARING,
+    UpdateStep.EMPTYING,
+    UpdateStep.INSTALLING,
+    UpdateStep.CHECKING,
+    UpdateStep.RETURNING,
+    UpdateStep.WATCHING,
+)
 AT_REST = (UpdateStep.HELD, UpdateStep.STOPPED)
 
 
@@ -155,9 +162,6 @@ class Updates(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         return msgspec.json.encode(self, order="deterministic").decode()
 
 
-# ---- what a node tells ------------------------------------------------------------------------------------------------
-
-
 class Package(msgspec.Struct, frozen=True, array_like=True):
     """A package that an update installs. `former`: "" for a new one."""
 
@@ -202,18 +206,30 @@ def read_word(text: str | None) -> OrderResult | None:
     """Return the result that a node reports in its attribute, or None if it is not sound. A remote node may be untrusted, and parts of the
     result go into the configuration, so each part is cut to its bound."""
     word = decode_attribute(text, OrderResult)
-    if word is None or max(len(word.boot_id), len(word.key)) > TEXT_MAX or (word.survey and not 0 <= word.survey.count <= _COUNT_MAX):
+    if (
+        word is None
+        or max(len(word.boot_id), len(word.key)) > TEXT_MAX
+        or (word.survey and not 0 <= word.survey.count <= _COUNT_MAX)
+    ):
         return None
     notes = tuple(note[:TEXT_MAX] for note in word.notes[:LISTED_MAX])
-    return msgspec.structs.replace(word, problem=word.problem[:TEXT_MAX], notes=notes, survey=word.survey and _bounded(word.survey))
+    return msgspec.structs.replace(
+        word, problem=word.problem[:TEXT_MAX], notes=notes, survey=word.survey and _bounded(word.survey)
+    )
 
 
 def _bounded(survey: Survey) -> Survey:
-    packages = (Package(*(text[:_NAME_MAX] for text in (each.name, each.version, each.former))) for each in survey.packages[:LISTED_MAX])
+    packages = (
+        Package(*(text[:_NAME_MAX] for text in (each.name, each.version, each.former)))
+        for each in survey.packages[:LISTED_MAX]
+    )
     return Survey(
-        manager=survey.manager[:_NAME_MAX], count=survey.count, packages=tuple(packages), reboot=survey.reboot[:TEXT_MAX],
+        manager=survey.manager[:_NAME_MAX],
+        count=survey.count,
+        packages=tuple(packages),
+        reboot=survey.reboot[:TEXT_MAX],
         kept_back=tuple(name[:_NAME_MAX] for name in survey.kept_back[:LISTED_MAX]),
-    )  # fmt: skip
+    )
 
 
 def has_work(survey: Survey, options: Options) -> bool:

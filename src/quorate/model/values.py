@@ -15,8 +15,13 @@ TRUE_WORDS: Final = ("true", "on", "yes", "y", "1")
 FALSE_WORDS: Final = ("false", "off", "no", "n", "0")
 _BOOLEANS = dict.fromkeys(TRUE_WORDS, True) | dict.fromkeys(FALSE_WORDS, False)
 _SCORE_WORDS = {
-    "infinity": INFINITY, "+infinity": INFINITY, "-infinity": -INFINITY, "red": -INFINITY, "yellow": 0, "green": 0,
-}  # fmt: skip
+    "infinity": INFINITY,
+    "+infinity": INFINITY,
+    "-infinity": -INFINITY,
+    "red": -INFINITY,
+    "yellow": 0,
+    "green": 0,
+}
 
 
 def boolean(text: str | None) -> bool | None:
@@ -61,9 +66,6 @@ def parse_score(text: str | None, default: int = 0) -> int | None:
         return default
     value = parse_integer(text)
     return _SCORE_WORDS.get(text.strip().lower()) if value is None else clamp(value)
-
-
-# ---- the arithmetic of scores ----------------------------------------------------------------------------------------
 
 
 def expand_score(old: str | None, name: str, value: str) -> str:

@@ -48,9 +48,11 @@ def driver(files: Mapping[str, str]) -> DriverLimits:
         return int(text) if text.isascii() and text.isdecimal() else 0
 
     return DriverLimits(
-        identity=files.get("identity", "").strip(), least_s=number("min_timeout"), most_s=number("max_timeout"),
+        identity=files.get("identity", "").strip(),
+        least_s=number("min_timeout"),
+        most_s=number("max_timeout"),
         is_for_good=number("nowayout") == 1,
-    )  # fmt: skip
+    )
 
 
 def seconds(timeout_ms: int) -> int:

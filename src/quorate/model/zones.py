@@ -24,7 +24,9 @@ DIRECTORY = "/usr/share/zoneinfo"
 DAY = 86_400
 _SAMPLE_DAYS, _YEAR_DAYS = 5, 366
 _DAYLIGHT_RULES = ",M3.2.0,M11.1.0"  # what the C library takes when TZ names a daylight saving time and no rules
-_POSIX = lazy_pattern(r"^(?:<[A-Za-z0-9+-]{3,}>|[A-Za-z]{3,})[+-]?\d{1,2}(?::\d{2}){0,2}(?P<daylight><?[A-Za-z][^,]*)?(?P<rules>,.+)?$")
+_POSIX = lazy_pattern(
+    r"^(?:<[A-Za-z0-9+-]{3,}>|[A-Za-z]{3,})[+-]?\d{1,2}(?::\d{2}){0,2}(?P<daylight><?[A-Za-z][^,]*)?(?P<rules>,.+)?$"
+)
 
 
 class Zone(msgspec.Struct, frozen=True):

@@ -49,7 +49,9 @@ class AnswerSocket:
             if self._open <= CONNECTIONS_MAX:
                 async with asyncio.timeout(QUESTION_SECONDS):
                     question = protocol.decode_request(await frames.read(reader, QUESTION_BYTES_MAX))
-                if ANSWERS_BACKEND.allows(Role.SERVICE, question) and isinstance(question, protocol.AnswerGiven | protocol.AnswerQuery):
+                if ANSWERS_BACKEND.allows(Role.SERVICE, question) and isinstance(
+                    question, protocol.AnswerGiven | protocol.AnswerQuery
+                ):
                     bare = type(question)(serial=question.serial, token=question.token, client="answers")
                     async with asyncio.timeout(MANAGER_SECONDS):
                         writer.write(frames.frame(await manager_client.pass_on(self._manager, bare, REPLY_BYTES_MAX)))

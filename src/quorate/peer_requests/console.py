@@ -56,7 +56,11 @@ class ConsoleFiles:
         authority = _pair(next((secret.value or "" for secret in secrets if secret.parameter == AUTHORITY), ""))
         url = "" if self._chosen.console.is_plain else address_of(self._chosen, names_of(self._chosen)[0])
         book = msgspec.structs.replace(book_of(secrets), url=url)
-        if not book.key or authority is None or is_due(authority.certificate, clock.wall(), left_days=AUTHORITY_LEFT_DAYS):
+        if (
+            not book.key
+            or authority is None
+            or is_due(authority.certificate, clock.wall(), left_days=AUTHORITY_LEFT_DAYS)
+        ):
             return False
         directories.make(self._where.console, 0o700)
         table = self._chosen.console
@@ -75,13 +79,17 @@ class ConsoleFiles:
         made = make(f"{self._chosen.cluster} cluster console", AUTHORITY_DAYS, clock.wall(), signs_others=True)
         values = {AUTHORITY: made.certificate + made.key, SESSIONS: os.urandom(32).hex()}
         now = time.time_ns()
-        return self._store.overwrite(Secret(resource=KEYS, parameter=name, value=value, changed_at=now) for name, value in values.items())
+        return self._store.overwrite(
+            Secret(resource=KEYS, parameter=name, value=value, changed_at=now) for name, value in values.items()
+        )
 
     def _own(self, authority: KeyPair) -> str:
         path = self._where.state / KEPT
         kept = _pair(path.read_text()) if path.exists() else None
         names = names_of(self._chosen)
-        if kept is None or is_due(kept.certificate, clock.wall(), left_days=LEFT_DAYS, names=names, authority=authority.certificate):
+        if kept is None or is_due(
+            kept.certificate, clock.wall(), left_days=LEFT_DAYS, names=names, authority=authority.certificate
+        ):
             kept = make(self._chosen.node, DAYS, clock.wall(), names=names, signed_by=authority)
             atomic_file.write(path, (kept.certificate + kept.key).encode(), 0o600)
         return kept.certificate + kept.key

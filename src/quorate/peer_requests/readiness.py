@@ -86,9 +86,17 @@ def _candidate(
     except NoSuchAgent:
         program = ""
     effect = fx.RunAgent(
-        key="validate-all", resource=rsc.history_id, agent_class=rsc.agent_class, provider=rsc.agent_provider, agent=rsc.agent_type,
-        operation="validate-all", interval_ms=0, timeout_ms=20_000, parameters=given, meta=_meta(rsc),
-    )  # fmt: skip
+        key="validate-all",
+        resource=rsc.history_id,
+        agent_class=rsc.agent_class,
+        provider=rsc.agent_provider,
+        agent=rsc.agent_type,
+        operation="validate-all",
+        interval_ms=0,
+        timeout_ms=20_000,
+        parameters=given,
+        meta=_meta(rsc),
+    )
     place = groups.of(rsc.history_id)
     if rsc.agent_class in ("systemd", "service"):
         place = Path("/sys/fs/cgroup/system.slice", f"{rsc.agent_type.removesuffix('.service')}.service")
@@ -155,14 +163,18 @@ def _marks(settings: Settings, cib: str) -> tuple[str, ...]:
     for link in settings.my_links:
         address = getattr(link, "addresses", {}).get(settings.node, "")
         addresses += [str(address).rpartition(":")[0] or str(address), str(address)]
-    return tuple(dict.fromkeys(each for each in (*names, *(each for each in addresses if f'value="{each}"' not in cib)) if each))
+    return tuple(
+        dict.fromkeys(each for each in (*names, *(each for each in addresses if f'value="{each}"' not in cib)) if each)
+    )
 
 
 def _looked(look: Look) -> Readiness:
     last = ["ionice", "-c", "2", "-n", "7"] if shutil.which("ionice") else []  # of those that wait for the disk
     argv = [*last, *python.module("quorate.host.readiness.look")]
     try:
-        result = programs.run(argv, environ=os.environ, stdin=msgspec.msgpack.encode(look), seconds=LOOK_SECONDS, bytes_max=None)
+        result = programs.run(
+            argv, environ=os.environ, stdin=msgspec.msgpack.encode(look), seconds=LOOK_SECONDS, bytes_max=None
+        )
     except programs.NotChecked as refusal:
         raise CommandFailed(Exit.ERROR, str(refusal)) from None
     if result.code is None:

@@ -32,7 +32,6 @@ from quorate.model.sentences import say
 
 from .work import Worker
 
-# ---- open requests ---------------------------------------------------------------------------------------------------
 # Who is asked, and when an answer is complete: the courier's book, without sockets and files.
 # Each errand waits for a piece that is the last from each node that it names; a node that leaves the group, or was never in it, has a
 # problem instead. Bounded: errands at once, bytes of one answer.
@@ -79,7 +78,9 @@ class OpenPeerRequests:
         if sum(map(len, pieces)) > courier.ANSWER_BYTES_MAX:
             self._settle(book, sender, courier.refusal(say("errands.too-long")))
         elif piece.is_last:
-            self._settle(book, sender, courier.NodeAnswer(problem=piece.problem, said=piece.said, data=b"".join(pieces)))
+            self._settle(
+                book, sender, courier.NodeAnswer(problem=piece.problem, said=piece.said, data=b"".join(pieces))
+            )
 
     def view(self, members: tuple[str, ...]) -> None:
         self.members = members
@@ -110,9 +111,6 @@ def pieces_of(key: str, answer: courier.NodeAnswer) -> list[courier.AnswerPiece]
         *(courier.AnswerPiece(id=key, is_last=False, data=part) for part in others),
         courier.AnswerPiece(id=key, is_last=True, problem=answer.problem, said=answer.said, data=last),
     ]
-
-
-# ---- the process -----------------------------------------------------------------------------------------------------
 
 
 REJOIN_SECONDS = 1.0
@@ -176,8 +174,6 @@ class Courier:
                     self._news.notify_all()
                 await asyncio.sleep(REJOIN_SECONDS)
 
-    # ---- the group --------------------------------------------------------------------------------------------------
-
     async def _take(self, event: group.Event) -> None:
         assert self._group is not None
         if isinstance(event, group.View):
@@ -235,8 +231,6 @@ class Courier:
             self._log.write("error", "secret", {"problem": str(error)})
         self._secrets_news.set()
 
-    # ---- the console ------------------------------------------------------------------------------------------------
-
     async def _receive_visitors(self) -> None:
         """Open the sockets on which the console's visitors are checked. The console judges nobody itself."""
         from .visitors.console_socket import ConsoleSocket
@@ -250,10 +244,14 @@ class Courier:
         directories.make(self._where.console, 0o700)
         visited = listen(self._where.console_socket, 0o666, backlog=16)  # the directory keeps others out
         asked = listen_for_group(self._where.door_socket, backlog=128)
-        console, login = ConsoleSocket(judge, self._where.manager_socket, complain), LoginSocket(judge, self._settings, self._where)
+        console, login = (
+            ConsoleSocket(judge, self._where.manager_socket, complain),
+            LoginSocket(judge, self._settings, self._where),
+        )
         self._doors = [
-            await asyncio.start_unix_server(console.connected, sock=visited), await asyncio.start_unix_server(login.connected, sock=asked)
-        ]  # fmt: skip
+            await asyncio.start_unix_server(console.connected, sock=visited),
+            await asyncio.start_unix_server(login.connected, sock=asked),
+        ]
 
     async def _keep_console(self) -> None:
         """Keep the console's files up to date with the secrets and the time."""
@@ -287,8 +285,6 @@ class Courier:
             return False
         waited = asyncio.get_running_loop().time() - self._viewed_at
         return waited > (OFFERS_SECONDS if min(self._open_requests.members) == self._group.node else 5 * OFFERS_SECONDS)
-
-    # ---- programs of this node ---------------------------------------------------------------------------------------
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._programs += 1

@@ -72,7 +72,9 @@ class SimulatedRunner:
         running = self._begin(effect)
         around.notify(lambda observer: observer.begins(self._name, effect))
         if effect.operation == "start" and outcome.rc == 0 and effect.resource not in machine.services:
-            life = RunningService(since=around.world.now, agent=effect.agent, parameters=effect.parameters, is_whole=False)
+            life = RunningService(
+                since=around.world.now, agent=effect.agent, parameters=effect.parameters, is_whole=False
+            )
             life.follows = whom_to_follow(self._name, effect.meta)
             machine.services[effect.resource] = life
             around.notify(lambda observer: observer.came_to_life(self._name, effect.resource))
@@ -90,7 +92,9 @@ class SimulatedRunner:
 
     def _begin(self, effect: fx.RunAgent) -> RunningAction:
         now, run = self._around.world.now, self._node.manager_process.run
-        running = RunningAction(key=effect.key, resource=effect.resource, operation=effect.operation, began_at=now, manager_run=run)
+        running = RunningAction(
+            key=effect.key, resource=effect.resource, operation=effect.operation, began_at=now, manager_run=run
+        )
         self._machine.agents[effect.key] = running
         return running
 
@@ -120,7 +124,9 @@ class SimulatedRunner:
 
     def _describe_end(self, running: RunningAction, rc: int, timed_out: bool) -> ev.AgentExited:
         took_ms = (self._around.world.now - running.began_at) // MILLISECOND
-        return ev.AgentExited(key=running.key, rc=rc, timed_out=timed_out, started_at=self._node.wall, execution_ms=took_ms)
+        return ev.AgentExited(
+            key=running.key, rc=rc, timed_out=timed_out, started_at=self._node.wall, execution_ms=took_ms
+        )
 
     def _has_done(self, effect: fx.RunAgent) -> None:
         """Makes true what a successful action has done."""

@@ -136,7 +136,9 @@ class Arbiters:
         for model in (self.models.get(name), *self.models.values()):
             if model is not None and model.arbiter.is_one_with(arbiter):
                 return model
-        self.add(msgspec.structs.replace(arbiter, name=f"{name}-{len(self.models) + 1}" if name in self.models else name))
+        self.add(
+            msgspec.structs.replace(arbiter, name=f"{name}-{len(self.models) + 1}" if name in self.models else name)
+        )
         return self.model_of(arbiter)
 
     def ask(self, node: str, question: Question, answered: Answered) -> None:

@@ -30,7 +30,9 @@ def register(bugs: dict[str, Bug], text: str, acts: str = "", pieces: str = "") 
     """A decorator that adds a bug to `bugs`, under the name of its function. `acts` and `pieces` are words with spaces between them."""
 
     def add(plant: Plant) -> Plant:
-        bugs[plant.__name__.replace("_", "-")] = Bug(text=text, plant=plant, acts=tuple(acts.split()), pieces=tuple(pieces.split()))
+        bugs[plant.__name__.replace("_", "-")] = Bug(
+            text=text, plant=plant, acts=tuple(acts.split()), pieces=tuple(pieces.split())
+        )
         return plant
 
     return add
@@ -64,7 +66,9 @@ def planted(bug: Bug | None) -> Iterator[None]:
         yield
 
 
-def outcomes(run: Callable[[int], SomeOutcome], seeds: Sequence[int], jobs: int, share: int = SHARE) -> Iterator[SomeOutcome]:
+def outcomes(
+    run: Callable[[int], SomeOutcome], seeds: Sequence[int], jobs: int, share: int = SHARE
+) -> Iterator[SomeOutcome]:
     """Runs the seeds in `jobs` processes, and yields their outcomes in order."""
     if jobs <= 1:
         yield from map(run, seeds)
@@ -73,7 +77,9 @@ def outcomes(run: Callable[[int], SomeOutcome], seeds: Sequence[int], jobs: int,
         yield from pool.imap(run, seeds, chunksize=share)
 
 
-def first_caught(run_seed: Callable[..., SomeOutcome], bug: Bug, seeds: Sequence[int], jobs: int = 1) -> SomeOutcome | None:
+def first_caught(
+    run_seed: Callable[..., SomeOutcome], bug: Bug, seeds: Sequence[int], jobs: int = 1
+) -> SomeOutcome | None:
     """The first seed that has a violation with the bug and none without it. `run_seed` takes a seed, `kinds` and `bug`."""
     for outcome in outcomes(functools.partial(run_seed, kinds=bug.acts, bug=bug), seeds, jobs):
         if outcome.violation and not run_seed(outcome.seed, kinds=bug.acts).violation:
@@ -144,7 +150,9 @@ def print_violation(outcome: ActsOutcome, lines: int, options: str, about: str =
 
 def replay_options(options: argparse.Namespace) -> str:
     """The options that a replay must have, too."""
-    return (f" --acts {options.acts}" if options.acts else "") + (f" --mutant {options.mutant}" if options.mutant else "")
+    return (f" --acts {options.acts}" if options.acts else "") + (
+        f" --mutant {options.mutant}" if options.mutant else ""
+    )
 
 
 def asked_for(
@@ -155,8 +163,12 @@ def asked_for(
     parser.add_argument("--seeds", type=int, default=100, metavar="N", help="how many seeds (default 100)")
     parser.add_argument("--first", type=int, default=1, metavar="SEED", help="the first seed (default 1)")
     parser.add_argument("--acts", default="", help="only these: " + ", ".join(acts))
-    parser.add_argument("--replay", type=int, metavar="SEED", help="run one seed; a violation is printed with its trace")
-    parser.add_argument("--trace", type=int, default=60, metavar="LINES", help="lines of trace for a violation (default 60)")
+    parser.add_argument(
+        "--replay", type=int, metavar="SEED", help="run one seed; a violation is printed with its trace"
+    )
+    parser.add_argument(
+        "--trace", type=int, default=60, metavar="LINES", help="lines of trace for a violation (default 60)"
+    )
     parser.add_argument("--jobs", type=int, default=os.cpu_count() or 1, help="processes (default: one for each core)")
     parser.add_argument("--mutants", action="store_true", help="plant each known bug in turn; every one must be caught")
     parser.add_argument("--mutant", default="", help="plant this bug: " + ", ".join(bugs))
@@ -177,7 +189,11 @@ def caught(bugs: Mapping[str, Bug], seeds: Sequence[int], hunt: Callable[[Bug], 
     for name, bug in bugs.items():
         found = hunt(bug)
         escaped += found is None
-        told = f"caught by seed {found.seed:4}: {found.violation[:100]}" if found else f"ESCAPED {len(seeds)} seeds  ({bug.text})"
+        told = (
+            f"caught by seed {found.seed:4}: {found.violation[:100]}"
+            if found
+            else f"ESCAPED {len(seeds)} seeds  ({bug.text})"
+        )
         print(f"{name:28} {told}", flush=True)
     print(f"{len(bugs) - escaped} of {len(bugs)} planted bugs caught, each within {len(seeds)} seeds")
     return 1 if escaped else 0

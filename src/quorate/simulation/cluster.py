@@ -56,7 +56,10 @@ class FenceDevice(msgspec.Struct):
 
 def settings_of_nodes(settings: Settings) -> list[ManagerConfiguration]:
     """The configuration of each node's manager, from one quorate.toml."""
-    return [ManagerConfiguration.of(msgspec.structs.replace(settings, node=node.name), "simulated") for node in settings.nodes]
+    return [
+        ManagerConfiguration.of(msgspec.structs.replace(settings, node=node.name), "simulated")
+        for node in settings.nodes
+    ]
 
 
 class SimulatedCluster:
@@ -81,7 +84,9 @@ class SimulatedCluster:
         self.agents = SimulatedAgents(self.between)
         self.agent_faults = AgentFaults()
         self.devices: dict[str, FenceDevice] = {}
-        self.outlets: dict[str, str] = {}  # of machines that were renamed since: names on the power switch -> their names
+        self.outlets: dict[
+            str, str
+        ] = {}  # of machines that were renamed since: names on the power switch -> their names
         self.trace: Observer = Trace(world)
         self.observers: list[Observer] = []
         self.broken_parts: set[str] = set()  # optional parts into which a test has injected a fault
@@ -100,7 +105,9 @@ class SimulatedCluster:
     def add(self, settings: ManagerConfiguration) -> SimulatedNode:
         """Adds a machine that is off and has an empty disk. Its boot ids differ from those of a former machine of this name."""
         former = self._machines.get(settings.node)
-        machine = SimulatedMachine(name=settings.node, id=settings.node_id, boot=former.boot if former is not None else 0)
+        machine = SimulatedMachine(
+            name=settings.node, id=settings.node_id, boot=former.boot if former is not None else 0
+        )
         self._machines[settings.node] = machine
         node = self.nodes[settings.node] = self.engine.node(machine, self, settings)
         return node
@@ -133,8 +140,6 @@ class SimulatedCluster:
         """The cluster that a quorate.toml describes."""
         return cls(world, settings_of_nodes(settings), cib, [link.name for link in settings.links], engine)
 
-    # ---- surroundings of the nodes ------------------------------------------------------------------------------
-
     def runner_for(self, node: AgentNode) -> SimulatedRunner:
         return SimulatedRunner(node, self)
 
@@ -156,7 +161,11 @@ class SimulatedCluster:
                 return
             for other in self.nodes.values():
                 ways = ((refusing.id, other.id), (other.id, refusing.id))
-                if other is not refusing and other.machine.is_on and all(self.network.unreachable_since(*way) is None for way in ways):
+                if (
+                    other is not refusing
+                    and other.machine.is_on
+                    and all(self.network.unreachable_since(*way) is None for way in ways)
+                ):
                     other.is_refused(NodeId(refusing.id))
             self.world.after(REFUSAL_NS, answer)
 
@@ -183,7 +192,9 @@ class SimulatedCluster:
             if node is None or fails:
                 done(1)
                 return
-            self.world.note("device", f"{action} {target} for {by}{' (nothing happens)' if device.feigns or lies else ''}")
+            self.world.note(
+                "device", f"{action} {target} for {by}{' (nothing happens)' if device.feigns or lies else ''}"
+            )
             self._switch(by, node, action, ordered, lies=device.feigns or lies)
             done(0)
 
@@ -215,8 +226,6 @@ class SimulatedCluster:
         else:
             self.calls.fell_silent(node)
 
-    # ---- observers ----------------------------------------------------------------------------------------------
-
     def notify(self, event: Callable[[Observer], None]) -> None:
         """Tells an event to the trace, and then to each observer."""
         event(self.trace)
@@ -227,7 +236,9 @@ class SimulatedCluster:
         """Tells the observers of an effect of a manager."""
         if isinstance(effect, fx.Report):
             if effect.code == optional_parts.REPORT and effect.fields["part"] not in self.broken_parts:
-                raise Violation("part-disabled", f"{node} has disabled its {effect.fields['part']}: {effect.fields['error']}")
+                raise Violation(
+                    "part-disabled", f"{node} has disabled its {effect.fields['part']}: {effect.fields['error']}"
+                )
             self.notify(lambda observer: observer.reported(node, effect))
         elif isinstance(effect, (fx.RunAgent, fx.RunFenceAgent)):
             self.notify(lambda observer: observer.orders(node, effect))
@@ -238,8 +249,6 @@ class SimulatedCluster:
 
     def _granted(self, arbiter: Arbiter, holder: str) -> None:
         self.notify(lambda observer: observer.granted(arbiter, holder))
-
-    # ---- services -----------------------------------------------------------------------------------------------
 
     def moves(self, source: str, target: str, resource: str) -> None:
         """Migrates a guest alive: it runs here, then there, never on both."""
@@ -263,14 +272,14 @@ class SimulatedCluster:
         """The nodes on which a resource instance really runs."""
         return [name for name, node in self.places.items() if resource in node.machine.services]
 
-    # ---- clients ------------------------------------------------------------------------------------------------
-
     def new_request(self, purpose: str) -> tuple[int, str]:
         """A serial and an id for a client's request."""
         self._serial += 1
         return self._serial, f"{purpose}-{self._serial}"
 
-    def ask(self, node: str, request: protocol.Request, answered: Callable[[protocol.Answer], None] | None = None) -> None:
+    def ask(
+        self, node: str, request: protocol.Request, answered: Callable[[protocol.Answer], None] | None = None
+    ) -> None:
         if answered is not None:
             self._asked[request.serial] = answered
         self.nodes[node].ask(1, request)

@@ -43,7 +43,10 @@ class ContainerNode(SimulatedRemote, Observer):
 
     def begins(self, node: str, effect: fx.RunAgent) -> None:
         if node == self.name and plain(effect.resource) != self._inside:
-            raise Violation("stray-in-container", f"{effect.resource} {effect.operation} runs in {node}, which is for {self._inside}")
+            raise Violation(
+                "stray-in-container",
+                f"{effect.resource} {effect.operation} runs in {node}, which is for {self._inside}",
+            )
 
     def came_to_life(self, node: str, resource: str) -> None:
         if resource == self.container:

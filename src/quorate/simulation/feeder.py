@@ -15,7 +15,9 @@ from quorate.model.promises import FeederReport, FeederState, FeederTerms, Renew
 from .world import World
 
 NOTICE_NS = 100 * MILLISECOND  # until the feeder has seen a request for another promise
-UNARMED_NS = 10 * SECOND  # until the manager's driver reports a watchdog that is not armed (`host/manager/own_attributes`)
+UNARMED_NS = (
+    10 * SECOND
+)  # until the manager's driver reports a watchdog that is not armed (`host/manager/own_attributes`)
 
 
 class FeederHost(Protocol):
@@ -52,8 +54,6 @@ class SimulatedFeeder:
     def is_armed(self) -> bool:
         return self._strikes_at is not None
 
-    # ---- the manager's end ------------------------------------------------------------------------------------------
-
     def tell(self, terms: FeederTerms) -> None:
         former, self.terms = self.terms, terms
         if not self._is_running:
@@ -74,8 +74,6 @@ class SimulatedFeeder:
             return None
         return feeder_terms.refusal_event(effect.key, self.terms, self._host.renewals(), self.state, self._host.now)
 
-    # ---- what happens to it -----------------------------------------------------------------------------------------
-
     def end(self, *, disarms: bool) -> None:
         """End the feeder, with the cluster software or with the power. A watchdog that is not disarmed strikes."""
         if disarms or self._strikes_at is not None:  # without a watchdog, the feeder outlives its supervisor
@@ -93,11 +91,11 @@ class SimulatedFeeder:
         if self._is_running:
             self._plan_turn(0)
 
-    # ---- turns ------------------------------------------------------------------------------------------------------
-
     def _plan_turn(self, delay: int) -> None:
         self._turn = turn = self._turn + 1
-        self._world.after(max(delay, self._stopped_until - self._world.now), lambda: self._take_turn() if self._turn == turn else None)
+        self._world.after(
+            max(delay, self._stopped_until - self._world.now), lambda: self._take_turn() if self._turn == turn else None
+        )
 
     def _take_turn(self) -> None:
         terms, enforcer, now = self.terms, self._enforcer, self._host.now

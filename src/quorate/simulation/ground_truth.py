@@ -74,7 +74,9 @@ class SimulatedMachine(msgspec.Struct):
     facts: bytes = b""
     is_run_full: bool = False  # its run directory has no room, so the facts stay as they were
     powered_off_at: int = -1
-    knows_all: bool = False  # since it was started: a view with every node, or a person's word that who is missing is off
+    knows_all: bool = (
+        False  # since it was started: a view with every node, or a person's word that who is missing is off
+    )
     lied_about: bool = False  # a device said this boot is off, and it is not
     paused_until: int = 0
     clock_lag: int = 0  # by how much its BOOTTIME is behind the world's time, once the last pause is over

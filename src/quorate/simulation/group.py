@@ -50,7 +50,12 @@ SEAL = bytes(wire.SEAL_BYTES)
 SOCKET_DELAY_NS = 30_000  # manager to engine
 CLUSTER = "simulated"
 TODAY = (wire.VERSION_OLDEST, wire.VERSION_NEWEST)
-RELEASES = (((1, 1), (1, 2)), ((1, 2), (2, 3)), ((1, 2), (2, 2)), ((2, 3), (1, 4)))  # of one cluster: all share a version
+RELEASES = (
+    ((1, 1), (1, 2)),
+    ((1, 2), (2, 3)),
+    ((1, 2), (2, 2)),
+    ((2, 3), (1, 4)),
+)  # of one cluster: all share a version
 
 Versions = tuple[int, int]  # oldest and newest of the protocol that an engine speaks
 EngineFactory = Callable[[EngineConfiguration], HeartbeatEngine]
@@ -144,8 +149,6 @@ class EngineNode:
                 if way not in known:
                     self._ways[link.number, int(peer)] = (*known, way)
 
-    # ---- life ---------------------------------------------------------------------------------------------------
-
     @property
     def is_up(self) -> bool:
         return self.computer.is_on
@@ -190,8 +193,6 @@ class EngineNode:
     def manager_gone(self, cause: str) -> None:
         self.computer.receive(lambda: self.handle(ManagerGone(cause=cause)))
 
-    # ---- events and effects -------------------------------------------------------------------------------------
-
     def handle(self, event: Event) -> None:
         if self.engine is None:
             return
@@ -218,7 +219,9 @@ class EngineNode:
                 self.reports[code] = self.reports.get(code, 0) + 1
                 self.world.note(self.computer.name, code + " " + " ".join(f"{k}={v}" for k, v in fields))
 
-    def _send(self, link: str, peers: tuple[NodeId, ...], packet: wire.Packet, version: int, datagram_bytes: int = 0) -> None:
+    def _send(
+        self, link: str, peers: tuple[NodeId, ...], packet: wire.Packet, version: int, datagram_bytes: int = 0
+    ) -> None:
         oldest, newest = self.configuration.speaks
         if not oldest <= version <= newest:
             raise Violation(f"node {self.id} speaks {oldest} to {newest} and writes version {version}")
@@ -235,8 +238,14 @@ class EngineNode:
             if len(datagram) > wire.PACKET_BYTES_MAX:
                 raise Violation(f"a packet of {len(datagram)} bytes: {type(packet).__name__}")
             frames = 1 if by.is_slow else -(-len(datagram) // by.mtu_bytes)
-            if frames > 1 and version < wire.LARGE_BLOCKS_SINCE and isinstance(packet, wire.Submitted | wire.Ordered | wire.Filled):
-                raise Violation(f"blocks of {len(datagram)} bytes in a packet of version {version}, which cannot go in parts")
+            if (
+                frames > 1
+                and version < wire.LARGE_BLOCKS_SINCE
+                and isinstance(packet, wire.Submitted | wire.Ordered | wire.Filled)
+            ):
+                raise Violation(
+                    f"blocks of {len(datagram)} bytes in a packet of version {version}, which cannot go in parts"
+                )
             frame_bytes = datagram_bytes or by.mtu_bytes
             frames = -(-len(datagram) // datagram_bytes) if datagram_bytes else frames
             for node in there:
@@ -387,7 +396,9 @@ class GroupCluster:
         self.token_ns = token_ms * MILLISECOND
         self.checker = GroupChecker(self.world, self.network, self.token_ns)
         configurations = [engine_configuration(n, nodes, links, token_ms, TODAY, **shared) for n in range(1, nodes + 1)]
-        self.nodes = {int(each.node): EngineNode(self.world, self.network, each, make_engine) for each in configurations}
+        self.nodes = {
+            int(each.node): EngineNode(self.world, self.network, each, make_engine) for each in configurations
+        }
         self.managers = {n: StubManager(node, self.checker) for n, node in self.nodes.items()}
 
     _diverged_at = -1
@@ -445,7 +456,9 @@ class GroupCluster:
     def _all_hear(self) -> bool:
         """Who has just lost somebody is about to leave the view."""
         engines = {n: node.engine for n, node in self.nodes.items() if node.is_up and isinstance(node, EngineNode)}
-        return all(engine is None or set(engine.detector.heard_peers) >= set(engines) - {n} for n, engine in engines.items())
+        return all(
+            engine is None or set(engine.detector.heard_peers) >= set(engines) - {n} for n, engine in engines.items()
+        )
 
     def _is_converged(self) -> bool:
         up = tuple(n for n, node in self.nodes.items() if node.is_up)

@@ -136,7 +136,8 @@ class ChangingCluster:
         """All engines work by the newest settings alone."""
         engines = [node.engine for node in self.nodes.values()]
         return all(
-            engine is not None and engine.is_settled and engine.configuration.epoch == self.agreed.epoch for engine in engines
+            engine is not None and engine.is_settled and engine.configuration.epoch == self.agreed.epoch
+            for engine in engines
         )
 
 
@@ -181,8 +182,11 @@ def _one_change(cluster: ChangingCluster, run: ChangesRun, chance: random.Random
         following = _drawn(kind, following, chance)
     following = msgspec.structs.replace(following, epoch=former.epoch + 1)
     run.changes.append("+".join(kinds))
-    cluster.world.note("changes", f"{kinds}: nodes {[n.id for n in following.nodes]} token {following.token_ms} "
-                       f"links {[(link.number, _network(link)) for link in following.links]}")  # fmt: skip
+    cluster.world.note(
+        "changes",
+        f"{kinds}: nodes {[n.id for n in following.nodes]} token {following.token_ms} "
+        f"links {[(link.number, _network(link)) for link in following.links]}",
+    )
     stay = tuple(node.id for node in following.nodes if node.id in cluster.nodes)
     marks = {number: len(cluster.events[number]) for number in stay}
     slowest = chance.choice((0.0, 0.3, 4.0))
@@ -235,6 +239,8 @@ def _network(link: Link) -> str:
 def _check_stayed(number: int, events: list[group.EngineEvent], stay: tuple[int, ...]) -> None:
     for event in events:
         if isinstance(event, group.ViewChanged) and not set(stay) <= set(event.view.members):
-            raise Violation(f"node {number}: view {event.view.id} of {event.view.members} lacks some of {stay}, who stay")
+            raise Violation(
+                f"node {number}: view {event.view.id} of {event.view.members} lacks some of {stay}, who stay"
+            )
         if isinstance(event, group.SubmissionLost):
             raise Violation(f"node {number}: a submission is lost: {event.cause}")

@@ -82,8 +82,6 @@ class GroupChecker:
         self.lost = 0
         self.pauses_watched = 0
 
-    # ---- what the simulation does -------------------------------------------------------------------------------
-
     def started(self, node: int) -> None:
         self.changes += 1
         self._everyone.add(node)
@@ -131,8 +129,6 @@ class GroupChecker:
         run = self._runs.get(node)
         if self._world.now - since > self._token_ns and run is not None and run.view is not None:
             self._woken[node] = (since, self._world.now, tuple(run.view.nodes))
-
-    # ---- what the managers get ----------------------------------------------------------------------------------
 
     def observed(self, node: int, event: group.EngineEvent) -> None:
         self.changes += 1
@@ -278,8 +274,6 @@ class GroupChecker:
                     order.positions[each] = run.position
             run.position += 1
 
-    # ---- ground truth -------------------------------------------------------------------------------------------
-
     def _check_reach(self, node: int, view: group.View) -> None:
         """All nodes of a view have lately reached each other, both ways."""
         limit = self._world.now - 2 * self._token_ns
@@ -338,9 +332,10 @@ class GroupChecker:
             was_paused = self._paused_at.get(node, -REJOINING_NS) > limit - REJOINING_NS
             if run.pending and run.view is not None and run.moved_at < limit and not was_paused:
                 since = run.moved_at / SECOND
-                self._fail(node, f"{len(run.pending)} messages wait, and nothing has been delivered in {run.view.id} since {since:.3f}")
-
-    # ---- rest ---------------------------------------------------------------------------------------------------
+                self._fail(
+                    node,
+                    f"{len(run.pending)} messages wait, and nothing has been delivered in {run.view.id} since {since:.3f}",
+                )
 
     def is_converged(self, up: tuple[int, ...], joined: tuple[int, ...]) -> bool:
         for node in joined:

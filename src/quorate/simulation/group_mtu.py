@@ -36,7 +36,9 @@ class _Observer:
         for number, node in cluster.nodes.items():
             node.listener = self._listener(number, node.listener)
 
-    def _listener(self, number: int, manager: Callable[[group.EngineEvent], None]) -> Callable[[group.EngineEvent], None]:
+    def _listener(
+        self, number: int, manager: Callable[[group.EngineEvent], None]
+    ) -> Callable[[group.EngineEvent], None]:
         def listen(event: group.EngineEvent) -> None:
             if isinstance(event, group.ViewChanged) and self.is_formed and len(event.view.nodes) < self._size:
                 raise Violation(f"a small MTU has cost a node: node {number} is in a view of {event.view.nodes}")
@@ -99,7 +101,9 @@ def _run(cluster: GroupCluster, rng: random.Random) -> None:
         raise Violation(f"the paths {sorted(paths)} have a small MTU, but {sorted(observer.reported)} are reported")
     lost = cluster.network.counters["lost"]
     send_large_messages()
-    is_unicast = "multicast" not in cluster.network.links  # a multicast for the other nodes also travels to the one behind the small MTU
+    is_unicast = (
+        "multicast" not in cluster.network.links
+    )  # a multicast for the other nodes also travels to the one behind the small MTU
     if is_unicast and cluster.network.counters["lost"] - lost > 20 * len(paths) + 20:  # probes and large heartbeats
         raise Violation("packets that are too large are still sent on the reported paths")
     cluster.network.heal()

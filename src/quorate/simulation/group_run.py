@@ -130,7 +130,9 @@ class _Faults:
         elif kind == "cross":
             if len(network.links) < 2:
                 return False
-            hears, is_heard = draw.sample(network.links, 2)  # the node hears the others on one link only, and they hear it on the other
+            hears, is_heard = draw.sample(
+                network.links, 2
+            )  # the node hears the others on one link only, and they hear it on the other
             for peer in [n for n in cluster.nodes if n != node]:
                 for link in network.links:
                     (network.mend if link == hears else network.cut)(peer, node, link)

@@ -118,7 +118,9 @@ class _Unrest:
             cluster.pause(node)
         cluster.run(length / SECOND)
         last = 0.0
-        for node, later in sorted(((node, self._luck.uniform(0, STAGGER_S)) for node in cluster.nodes), key=lambda each: each[1]):
+        for node, later in sorted(
+            ((node, self._luck.uniform(0, STAGGER_S)) for node in cluster.nodes), key=lambda each: each[1]
+        ):
             cluster.run(later - last)
             cluster.resume(node)
             last = later
@@ -138,7 +140,9 @@ def run_token(seed: int) -> TokenRun:
     luck = random.Random(f"token {seed}")
     shortest_ms = luck.choice(SHORTEST_MS)
     links = luck.choice((("lan",), ("lan", "ring")))
-    cluster = GroupCluster(f"token/{seed}", luck.randint(2, 3), token_ms=TOKEN_MS, links=links, token_min_ms=shortest_ms)
+    cluster = GroupCluster(
+        f"token/{seed}", luck.randint(2, 3), token_ms=TOKEN_MS, links=links, token_min_ms=shortest_ms
+    )
     run = TokenRun(seed)
     try:
         _play(cluster, run, shortest_ms, luck)

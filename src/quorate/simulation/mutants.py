@@ -66,9 +66,6 @@ def planted(name: str) -> Iterator[None]:
         yield
 
 
-# ---- fencing and takeover -----------------------------------------------------------------------------------------
-
-
 @mutant("a lost node counts as settled: its services start elsewhere before it is fenced", kinds="partition")
 def lost_is_settled() -> list[Any]:
     rows = dict(apply_module._NODE_STATES)
@@ -124,9 +121,6 @@ def holding_forgotten() -> list[Any]:
     return [mock.patch.object(apply_module, "held", lambda cib, node: ())]
 
 
-# ---- quorum -------------------------------------------------------------------------------------------------------
-
-
 @mutant("quorum off by one: half of the votes less one is enough", sizes=(3, 5), kinds="partition")
 def quorum_off_by_one() -> list[Any]:
     return [mock.patch.object(quorum.Electorate, "majority", property(lambda self: self.expected // 2))]
@@ -145,9 +139,6 @@ def no_wait_for_all() -> list[Any]:
         return original(electorate, msgspec.structs.replace(known, seen_all=True))
 
     return [mock.patch.object(quorum, "is_quorate", is_quorate)]
-
-
-# ---- the log ------------------------------------------------------------------------------------------------------
 
 
 @mutant("acknowledged before it is on the disk (persist after send)", kinds="upheaval")
@@ -221,9 +212,6 @@ def lineage_forgotten() -> list[Any]:
     return [mock.patch.object(log.Replication, "_maybe_lineage", maybe_lineage)]
 
 
-# ---- executing ------------------------------------------------------------------------------------------------------
-
-
 @mutant("an agent that was ended by its timeout counts as having done it", kinds="agent-trouble standby")
 def timeout_is_success() -> list[Any]:
     from quorate.core.executor import Executor
@@ -284,7 +272,9 @@ def no_grace() -> list[Any]:
     return [mock.patch.object(establish_module, "_miss", miss)]
 
 
-@mutant("a node whose engine alone has ended is fenced at once, though its machine answers", sizes=(3,), kinds="kill-engine")
+@mutant(
+    "a node whose engine alone has ended is fenced at once, though its machine answers", sizes=(3,), kinds="kill-engine"
+)
 def engine_not_awaited() -> list[Any]:
     from quorate.core.manager.engine_restarts import EngineRestarts
 

@@ -135,7 +135,9 @@ def arbiters_without_votes() -> list[Any]:
     original = quorum.rights
 
     def rights(electorate: Any, known: Any) -> Any:
-        return original(msgspec.structs.replace(electorate, arbiter_votes=0, two_node=len(electorate.votes) == 2), known)
+        return original(
+            msgspec.structs.replace(electorate, arbiter_votes=0, two_node=len(electorate.votes) == 2), known
+        )
 
     return [mock.patch.object(situation, "rights", rights)]
 

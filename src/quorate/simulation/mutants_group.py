@@ -426,7 +426,12 @@ MUTANTS: tuple[GroupMutant, ...] = (
         kinds=("cross",),
     ),
     GroupMutant(
-        "deaf-stay", "a member that takes no message stays in the view", Conversation, "deaf", _deaf_stay, kinds=("hole", "flood")
+        "deaf-stay",
+        "a member that takes no message stays in the view",
+        Conversation,
+        "deaf",
+        _deaf_stay,
+        kinds=("hole", "flood"),
     ),
     GroupMutant("counter-lost", "view counters are not stored", ViewChanges, "_reserve_counter", _no_counter),
     GroupMutant(
@@ -486,7 +491,12 @@ MUTANTS: tuple[GroupMutant, ...] = (
         is_of_token=True,
     ),
     GroupMutant(
-        "mtu-ignored", "a path with a small MTU gets full packets", FailureDetector, "datagram_bytes", _full_packets, is_of_mtu=True
+        "mtu-ignored",
+        "a path with a small MTU gets full packets",
+        FailureDetector,
+        "datagram_bytes",
+        _full_packets,
+        is_of_mtu=True,
     ),
     GroupMutant(
         "mtu-found-late",
@@ -512,7 +522,11 @@ def hunt(mutant: GroupMutant, seeds: range = range(60)) -> GroupRun | None:
     show sooner; the others with whatever a seed draws."""
     with mutant.planted():
         for seed in seeds:
-            for nodes in (6,) if mutant.kinds or mutant.is_of_settings or mutant.is_of_token or mutant.is_of_mtu else (8, 3, 5, 2):
+            for nodes in (
+                (6,)
+                if mutant.kinds or mutant.is_of_settings or mutant.is_of_token or mutant.is_of_mtu
+                else (8, 3, 5, 2)
+            ):
                 run = mutant.shown_by(seed, nodes)
                 if run.violation is not None:
                     return run

@@ -26,7 +26,10 @@ _NO_DEVICE = "lock-lapse majority-lapse"
 
 @mutant("rule 1: the watchdog is fed although no renewal comes", kinds="slow-stop", recipes=_NO_DEVICE)
 def fed_without_renewal() -> list[Any]:
-    return [mock.patch.object(Enforcer, "verdict", lambda self, now: Verdict.FEED), mock.patch.object(Enforcer, "deadline", None)]
+    return [
+        mock.patch.object(Enforcer, "verdict", lambda self, now: Verdict.FEED),
+        mock.patch.object(Enforcer, "deadline", None),
+    ]
 
 
 @mutant("rule 1: a node is reset although heartbeats renew it", kinds="calm-cut", recipes="majority-lapse")
@@ -69,7 +72,11 @@ def lost_node_renewed() -> list[Any]:
     return [mock.patch.object(feeding, "last_renewal", last_renewal)]
 
 
-@mutant("rule 4: the survivors wait by their own options, not by the lost node's promise", kinds="option-while-lost", recipes=_NO_DEVICE)
+@mutant(
+    "rule 4: the survivors wait by their own options, not by the lost node's promise",
+    kinds="option-while-lost",
+    recipes=_NO_DEVICE,
+)
 def survivor_ignores_promise() -> list[Any]:
     def promise_of(self: Any, node: str) -> Promise:
         cluster = self._cluster
@@ -81,17 +88,23 @@ def survivor_ignores_promise() -> list[Any]:
     return [mock.patch.object(PromiseRecords, "promise_of", promise_of)]
 
 
-@mutant("rule 4: a node that has promised nothing is taken for off at once", kinds="option-while-lost", recipes=_NO_DEVICE)
+@mutant(
+    "rule 4: a node that has promised nothing is taken for off at once", kinds="option-while-lost", recipes=_NO_DEVICE
+)
 def no_promise_no_wait() -> list[Any]:
     return [mock.patch.object(watchdog_waits.WatchdogWaits, "unproven", lambda self, expiries: ())]
 
 
-@mutant("rule 4: the survivors wait two seconds less than the promised time", kinds="slow-stop", recipes="majority-lapse")
+@mutant(
+    "rule 4: the survivors wait two seconds less than the promised time", kinds="slow-stop", recipes="majority-lapse"
+)
 def wait_too_short() -> list[Any]:
     return [mock.patch.object(watchdog_waits, "wait_ms", lambda off_ms, drift_ppm=0: off_ms - 2_000)]
 
 
-@mutant("rule 5: a stronger promise is stated before it is enforced and on disk", kinds="option-at-cut", recipes=_NO_DEVICE)
+@mutant(
+    "rule 5: a stronger promise is stated before it is enforced and on disk", kinds="option-at-cut", recipes=_NO_DEVICE
+)
 def stated_before_armed() -> list[Any]:
     return [
         mock.patch.object(own_promise, "strongest", lambda first, second: second if first.covers(second) else first),
@@ -99,7 +112,11 @@ def stated_before_armed() -> list[Any]:
     ]
 
 
-@mutant("rule 5: after a boot a promise counts as enforced without its watchdog", kinds="watchdog-missing", recipes=_NO_DEVICE)
+@mutant(
+    "rule 5: after a boot a promise counts as enforced without its watchdog",
+    kinds="watchdog-missing",
+    recipes=_NO_DEVICE,
+)
 def not_armed_after_boot() -> list[Any]:
     original = Enforcer.enforce
 
@@ -114,7 +131,11 @@ def weakened_unrecorded() -> list[Any]:
     return [mock.patch.object(PromiseRecords, "is_recorded", lambda self, node, now: True)]
 
 
-@mutant("rule 6: a node weakens by an older statement while a stronger one is on its way", kinds="option-at-cut", recipes=_NO_DEVICE)
+@mutant(
+    "rule 6: a node weakens by an older statement while a stronger one is on its way",
+    kinds="option-at-cut",
+    recipes=_NO_DEVICE,
+)
 def weakened_by_older_entry() -> list[Any]:
     original = OwnPromise._negotiate
 
@@ -136,22 +157,34 @@ def grant_is_record() -> list[Any]:
     return [mock.patch.object(PromiseRecords, "is_known_to_majority", is_known_to_majority)]
 
 
-@mutant("rule 6: a node that leaves with running services drops its promise at once", kinds="leave-serving", recipes="lock-lapse")
+@mutant(
+    "rule 6: a node that leaves with running services drops its promise at once",
+    kinds="leave-serving",
+    recipes="lock-lapse",
+)
 def leaves_unreleased() -> list[Any]:
     return [mock.patch.object(OwnPromise, "is_bound", lambda self, now: False)]
 
 
-@mutant("rule 7: a grant is acquired with a lineage that nobody has confirmed", kinds="rival-lineages", recipes="lock-lapse")
+@mutant(
+    "rule 7: a grant is acquired with a lineage that nobody has confirmed", kinds="rival-lineages", recipes="lock-lapse"
+)
 def unconfirmed_lineage_wins() -> list[Any]:
     return [mock.patch.object(Arbitration, "_lineage_for", lambda self, line, operation, now: self._place()[1])]
 
 
-@mutant("rule 8: a node stays settled although it may have had the grant since", kinds="grant-swings", recipes="lock-lapse")
+@mutant(
+    "rule 8: a node stays settled although it may have had the grant since", kinds="grant-swings", recipes="lock-lapse"
+)
 def settled_across_grants() -> list[Any]:
     return [mock.patch.object(Arbitration, "may_be_overtaken", lambda self, now: False)]
 
 
-@mutant("rule 9: a node that wakes beyond its promised time leaves the reset to its watchdog", kinds="pause", recipes=_NO_DEVICE)
+@mutant(
+    "rule 9: a node that wakes beyond its promised time leaves the reset to its watchdog",
+    kinds="pause",
+    recipes=_NO_DEVICE,
+)
 def wakes_and_goes_on() -> list[Any]:
     original = Enforcer.verdict
 
@@ -182,4 +215,6 @@ def expiry_not_on_disk() -> list[Any]:
 @mutant("the serving node does not use its fencing delay for another attempt", kinds="calm-cut", recipes="fencing")
 def fencing_not_retried() -> list[Any]:
     original = Turns.wait_ns
-    return [mock.patch.object(Turns, "wait_ns", lambda self, now: original(msgspec.structs.replace(self, open_ns=0), now))]
+    return [
+        mock.patch.object(Turns, "wait_ns", lambda self, now: original(msgspec.structs.replace(self, open_ns=0), now))
+    ]

@@ -73,8 +73,6 @@ class Network:
                 else:
                     self._strangers.setdefault(pair, self.world.now)
 
-    # ---- faults -------------------------------------------------------------------------------------------------
-
     def cut(self, source: int, target: int, link: str | None = None) -> None:
         """Nothing arrives from `source` at `target` any more; the other direction stays."""
         for name in self.links if link is None else (link,):
@@ -139,8 +137,6 @@ class Network:
         self.counters["replayed"] += 1
         self._arrive_later(link, source, target, data, self._delay(link))
 
-    # ---- sending ------------------------------------------------------------------------------------------------
-
     def send(self, link: str, source: int, target: int, data: Sized, frames: int = 1, frame_bytes: int = 0) -> None:
         """What travels in several `frames` is lost with any of them. `frame_bytes` is then the size of a full frame."""
         counters = self.counters
@@ -148,7 +144,9 @@ class Network:
         if (link, source, target) in self._cuts:
             counters["cut"] += 1
             return
-        if self._holes and (frame_bytes if frames > 1 else len(data)) > self._holes.get((link, source, target), len(data)):
+        if self._holes and (frame_bytes if frames > 1 else len(data)) > self._holes.get(
+            (link, source, target), len(data)
+        ):
             counters["lost"] += 1
             return
         conditions = self.conditions[link]

@@ -65,7 +65,9 @@ class SimulatedNode(SimulatedSupervisor):
     ahead_s = 0  # by how much its clock is ahead of the others
     plans = 0  # how often its manager has run the scheduler
     ends_orphans = True  # a new manager kills the agents of the former one
-    before_start: Callable[[], None] | None = None  # called once, when the manager has decided on a start and not yet acted
+    before_start: Callable[[], None] | None = (
+        None  # called once, when the manager has decided on a start and not yet acted
+    )
     _wall_told = 0
     _first_arbiters: tuple[Arbiter, ...] = ()  # by the settings with which its manager began
 
@@ -106,7 +108,11 @@ class SimulatedNode(SimulatedSupervisor):
 
     def report_unarmed(self) -> None:
         """Tell the cluster that the watchdog is not armed, as the manager's driver does."""
-        if self.manager is not None and self.manager.situation.synced and may_be_armed(self.manager.state.cib, self.name):
+        if (
+            self.manager is not None
+            and self.manager.situation.synced
+            and may_be_armed(self.manager.state.cib, self.name)
+        ):
             request = f"unarmed-{self.name}-{self.around.world.now}"
             self.ask(NO_CLIENT, protocol.AttributeSet(serial=0, request=request, name=UNARMED, value="1", wait=False))
 
@@ -161,8 +167,6 @@ class SimulatedNode(SimulatedSupervisor):
                 alert_records=tuple(machine.disk.alerts),
             )
         )
-
-    # ---- the manager's driver --------------------------------------------------------------------
 
     def hears(self, event: group.EngineEvent) -> None:
         """The manager, from its engine."""
@@ -347,8 +351,6 @@ class SimulatedNode(SimulatedSupervisor):
             if effect.how == "reboot":
                 self.around.world.after(REBOOT_NS, self.boot)
 
-    # ---- disk ------------------------------------------------------------------------------------
-
     def _save(self, effect: DiskWrite) -> None:
         """Durable after a moment, in the order of asking (one thread writes); a crash before that loses it."""
         data = effect.document() if isinstance(effect, fx.SaveState) else b""
@@ -383,12 +385,12 @@ class SimulatedNode(SimulatedSupervisor):
                 disk.journal.extend(effect.records)
         self.learns(ev.Saved(key=effect.key, shortage="no space left on device" if disk.needs_reserve else ""))
 
-    # ---- scheduler, agents -----------------------------------------------------------------------
-
     def _schedule(self, effect: fx.RunScheduler) -> None:
         self.plans += 1
         graph = scheduler.schedule(self._scheduler_input(effect), self.wall).graph
-        self.learns_later(self.around.between(5 * MILLISECOND, 60 * MILLISECOND), ev.Scheduled(key=effect.key, graph=graph))
+        self.learns_later(
+            self.around.between(5 * MILLISECOND, 60 * MILLISECOND), ev.Scheduled(key=effect.key, graph=graph)
+        )
 
     def _scheduler_input(self, effect: fx.RunScheduler) -> etree._Element:
         """The CIB as the scheduler's worker gets it: serialized, and parsed again."""
@@ -401,7 +403,9 @@ class SimulatedNode(SimulatedSupervisor):
             if self.manager_process.run == run:
                 late, output = rc == 124, self.around.listed(effect.device) if effect.action == "list" else ""
                 self.learns(
-                    ev.AgentExited(key=effect.key, rc=1 if late else rc, timed_out=late, output=output, started_at=self.wall)
+                    ev.AgentExited(
+                        key=effect.key, rc=1 if late else rc, timed_out=late, output=output, started_at=self.wall
+                    )
                 )
 
         self.around.fence(self.name, effect, done)

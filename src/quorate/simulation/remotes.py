@@ -49,16 +49,18 @@ class SimulatedRemote(SimulatedNode):
         self.around = self.cluster = cluster
         self.runner = cluster.runner_for(self)
         self.manager = None
-        self.feeder = SimulatedFeeder(cluster.world, self, watchdog_ms=0)  # it is never given terms, so it refuses no start
+        self.feeder = SimulatedFeeder(
+            cluster.world, self, watchdog_ms=0
+        )  # it is never given terms, so it refuses no start
         self.engine_process, self.manager_process = SimulatedProcess(), SimulatedProcess()
         self.departed = self.gave_up = False
         self.daemon: RemoteNode | None = None
         self.is_plugged = True
-        self._off_ns: int | None = 0  # how long it will be off, once the cluster has let it go; None: only its daemon ends
+        self._off_ns: int | None = (
+            0  # how long it will be off, once the cluster has let it go; None: only its daemon ends
+        )
         self._runs = 0
         self._wall_told = 0
-
-    # ---- power and the daemon ---------------------------------------------------------------------------------------
 
     def boot(self) -> None:
         if not self.machine.is_on and not self.unplugged:
@@ -124,8 +126,6 @@ class SimulatedRemote(SimulatedNode):
         process.run += 1
         process.timers.clear()
 
-    # ---- the daemon's driver ----------------------------------------------------------------------------------------
-
     def learns(self, event: ev.Outer) -> None:
         """What agents and timers tell."""
         if self.daemon is None or isinstance(event, ev.FeederReported | ev.FileRead | ev.RemoteHeard | ev.RemoteLost):
@@ -156,7 +156,9 @@ class SimulatedRemote(SimulatedNode):
                     self._manager_effect(out)
 
     def give_score(self, effect: fx.RunAgent, score: str | None) -> None:
-        machine = effect.meta.get("physical_host", "") if effect.meta.get("container_attribute_target") == "host" else ""
+        machine = (
+            effect.meta.get("physical_host", "") if effect.meta.get("container_attribute_target") == "host" else ""
+        )
         self.set_attribute("score", "master-" + effect.resource.partition(":")[0], score, machine)
 
     def set_attribute(self, purpose: str, name: str, value: str | None, node: str = "") -> None:
@@ -164,7 +166,10 @@ class SimulatedRemote(SimulatedNode):
         host = self.cluster.nodes.get(self.daemon.host) if self.daemon is not None else None
         if host is not None:
             serial, request = self.around.new_request(purpose)
-            host.ask(serial, protocol.AttributeSet(serial=serial, request=request, name=name, value=value, node=node or self.name))
+            host.ask(
+                serial,
+                protocol.AttributeSet(serial=serial, request=request, name=name, value=value, node=node or self.name),
+            )
 
 
 class RemoteCall(msgspec.Struct, eq=False):
@@ -231,8 +236,6 @@ class RemoteCalls:
             greeting = far.daemon.greeting
             self._later(call, lambda: self._hears(call, greeting))
 
-    # ---- what is said -----------------------------------------------------------------------------------------------
-
     def _hears(self, call: RemoteCall, message: remote.FromRemote) -> None:
         if call.caller.manager_process.run == call.run:
             call.caller.learns(ev.RemoteHeard(node=call.far.name, call=call.number, message=message))
@@ -266,8 +269,6 @@ class RemoteCalls:
         call = self._session_of(far)
         if call is not None:
             self._later(call, lambda: self._hears(call, message))
-
-    # ---- the end of connections -------------------------------------------------------------------------------------
 
     def _end(self, call: RemoteCall, cause: str = "") -> None:
         """Ends a connection. `cause` says why the caller loses it; it is "" if the caller has hung up itself."""

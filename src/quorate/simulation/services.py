@@ -75,7 +75,9 @@ KINDS: dict[str, AgentKind] = {
     "Broken": AgentKind(always_fails=frozenset({"start"})),
     "Writer": AgentKind(writes="same"),
     "Counter": AgentKind(writes="new"),
-    "remote": AgentKind(always_fails=frozenset({"start", "stop", "monitor"})),  # the stock one, which is not meant to be called
+    "remote": AgentKind(
+        always_fails=frozenset({"start", "stop", "monitor"})
+    ),  # the stock one, which is not meant to be called
 }
 
 
@@ -127,7 +129,11 @@ class SimulatedAgents:
         if ns is None:
             most = kind.ms.get(operation, 0)
             changes = operation not in ("monitor", "notify")
-            ns = self._between(most // 2, most) * MILLISECOND if most else self._between(5, 300 if changes else 60) * MILLISECOND
+            ns = (
+                self._between(most // 2, most) * MILLISECOND
+                if most
+                else self._between(5, 300 if changes else 60) * MILLISECOND
+            )
         if kind.needs and not effect.parameters.get(kind.needs):
             return SimulatedResult(OCF_UNCONFIGURED, 20 * MILLISECOND)
         if (node, effect.resource, effect.operation) in self.hanging:
@@ -148,7 +154,9 @@ class SimulatedAgents:
                 return SimulatedResult(OCF_OK if life is not None else OCF_NOT_RUNNING, ns)
             case "notify":
                 return SimulatedResult(OCF_OK, ns)
-            case "reload" | "reload-agent" if kind.reload:  # the runner knows by which of the two names the agent has it
+            case "reload" | "reload-agent" if (
+                kind.reload
+            ):  # the runner knows by which of the two names the agent has it
                 return SimulatedResult(OCF_OK if life is not None else OCF_NOT_RUNNING, ns)
             case "migrate_to" | "migrate_from" if kind.migrates:
                 return SimulatedResult(OCF_OK if life is not None else OCF_ERROR, ns)
@@ -167,4 +175,3 @@ def whom_to_follow(node: str, meta: dict[str, str]) -> str:
     """What a replica that starts is told of who is promoted."""
     promoted = (meta.get("notify_promoted_uname") or "").split()
     return promoted[0] if promoted and node not in promoted else ""
-

@@ -56,7 +56,9 @@ class Standstill:
                 self._places[name] = _Place(at, now)
             elif now - place.since > limit:
                 members, seconds = " ".join(map(str, replication.view.members)), (now - place.since) / SECOND
-                raise Violation("stands-still", f"{name} is together with {members}, and for {seconds:.1f} s nothing gets through")
+                raise Violation(
+                    "stands-still", f"{name} is together with {members}, and for {seconds:.1f} s nothing gets through"
+                )
 
 
 def _is_any_stopped(cluster: SimulatedCluster, now: int) -> bool:

@@ -35,7 +35,9 @@ class SimulatedSupervisor:
     _manager_incarnation = 0
     _stalled = 0  # the run of the manager that the engine holds for absent because of its stamp
 
-    def __init__(self, machine: SimulatedMachine, around: SupervisorSurroundings, manager: ManagerConfiguration) -> None:
+    def __init__(
+        self, machine: SimulatedMachine, around: SupervisorSurroundings, manager: ManagerConfiguration
+    ) -> None:
         self.machine = machine
         self.around = around
         self.manager_configuration = manager
@@ -53,8 +55,6 @@ class SimulatedSupervisor:
     @property
     def processes(self) -> dict[str, SimulatedProcess]:
         return {"engine": self.engine_process, "manager": self.manager_process}
-
-    # ---- power and processes ----------------------------------------------------------------------------------------
 
     @property
     def name(self) -> str:
@@ -251,8 +251,6 @@ class SimulatedSupervisor:
             if self.manager is not None:
                 self._to_engine(engine_ev.ManagerRequest(request=group.Join(incarnation=self._manager_incarnation)))
 
-    # ---- the manager's driver, which `SimulatedNode` adds ----------------------------------------
-
     def _start_manager(self, boot: int) -> None:
         raise NotImplementedError
 
@@ -267,8 +265,6 @@ class SimulatedSupervisor:
 
     def learns(self, event: ev.Outer) -> None:
         raise NotImplementedError
-
-    # ---- the engine's driver ---------------------------------------------------------------------
 
     def _start_engine(self) -> None:
         """Starts the engine's process. A subclass starts the engine in it."""

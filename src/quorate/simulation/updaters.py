@@ -58,7 +58,9 @@ class SimulatedUpdater:
         """The manager that answers on this machine, with its node."""
         place: SimulatedNode | None = self._place
         if isinstance(place, SimulatedRemote):
-            place = self._cluster.nodes.get(place.daemon.host) if place.daemon is not None and place.is_plugged else None
+            place = (
+                self._cluster.nodes.get(place.daemon.host) if place.daemon is not None and place.is_plugged else None
+            )
         if place is None or place.manager is None or place.manager_process.stopped_until > self._cluster.world.now:
             return None
         return place, place.manager
@@ -74,7 +76,11 @@ class SimulatedUpdater:
             self.updater, self._boot, self.task = Updater(machine.name, machine.boot_id, self.disk), machine.boot, None
         updater, asked = self.updater, self._manager()
         updates = asked[1].updating.updates if asked is not None else None
-        seen = ClusterWord(updates=updates, stands=asked[1].updating.stands) if asked is not None and updates is not None else None
+        seen = (
+            ClusterWord(updates=updates, stands=asked[1].updating.stands)
+            if asked is not None and updates is not None
+            else None
+        )
         if updater.wants_reboot and updater.may_reboot(seen):
             updater.wants_reboot = False
             self._doings.task_begins(machine.name, Task.REBOOT, UpdateJob())
@@ -92,7 +98,10 @@ class SimulatedUpdater:
         text = None if word is None else word.text
         if manager.situation.synced and known_attribute(manager.state.cib, name, WORD) != text:
             serial, request = self._cluster.new_request("word")
-            host.ask(CLIENT, protocol.AttributeSet(serial=serial, request=request, name=WORD, value=text, node=name, private=True))
+            host.ask(
+                CLIENT,
+                protocol.AttributeSet(serial=serial, request=request, name=WORD, value=text, node=name, private=True),
+            )
 
     def _is_alive(self, updater: Updater) -> bool:
         return self.updater is updater and self._place.machine.is_on and self._place.machine.boot == self._boot
@@ -136,7 +145,11 @@ class SimulatedUpdater:
         place = self._place
         if not self._is_alive(updater):
             return
-        if place.is_leaving if isinstance(place, SimulatedRemote) else place.manager is not None and place.manager.leaving:
+        if (
+            place.is_leaving
+            if isinstance(place, SimulatedRemote)
+            else place.manager is not None and place.manager.leaving
+        ):
             self._cluster.world.after(LOOK_NS, lambda: self._join(updater))
         else:
             place.start_software()

@@ -25,7 +25,9 @@ FILE_NAME = "store.acls"  # in the run directory
 ANSWER_SECONDS = 1.0
 POLL_SECONDS = 5.0  # a rule with dates can switch ACLs on without any change of the CIB
 RETRY_SECONDS = 0.5
-DENIAL_NS = 500 * MILLISECOND  # for so long a denial is repeated without asking, so that restricted users cannot keep the manager busy
+DENIAL_NS = (
+    500 * MILLISECOND
+)  # for so long a denial is repeated without asking, so that restricted users cannot keep the manager busy
 _ON, _OFF = b"on", b"off"
 # The manager refuses this request exactly when ACLs restrict the user, and does not answer it before the node has joined the cluster.
 _PROBE = protocol.FenceDevices(serial=1, user="quorate-store", client="store")
@@ -71,7 +73,9 @@ class AclState:
     async def _follow_changes(self) -> None:
         while True:
             with contextlib.suppress(*_NO_ANSWER):  # the manager is being restarted
-                async with manager_client.answers_to(self._manager, protocol.Subscribe(serial=1, user="", client="store")) as reader:
+                async with manager_client.answers_to(
+                    self._manager, protocol.Subscribe(serial=1, user="", client="store")
+                ) as reader:
                     known = None
                     while True:
                         notice = await manager_client.next_answer(reader)

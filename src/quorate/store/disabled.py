@@ -38,7 +38,9 @@ class DisabledService(StoreService):
         await asyncio.gather(*map(_retry, (self._serve_programs, self._take_part, self._pass_time, reporter.run)))
 
     async def _serve_programs(self) -> None:
-        acls = AclState(self._where.manager_socket, self._where.run)  # it is asked for each request; there are no watches to end
+        acls = AclState(
+            self._where.manager_socket, self._where.run
+        )  # it is asked for each request; there are no watches to end
         self._programs = StorePrograms(self._store, self._other, self._happens, self._own, acls.role_of_member)
         self._programs.because = say("store.disabled")
         async with self._listening():

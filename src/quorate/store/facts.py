@@ -30,7 +30,6 @@ from quorate.model.state.fencings import MANUAL
 from quorate.model.store import won
 from quorate.model.words import in_words
 
-# ---- what the manager is told ----------------------------------------------------------------------------------------
 # What the managers are told of the store: attributes of this node for keys that it has won there, such as `service-main-leader` for
 # Patroni's `/service/main/leader`.
 # A rule of the cluster can ask for them: so an address follows a primary that no agent of the cluster runs. Which of them there are is
@@ -59,7 +58,10 @@ def won_here(store: Store) -> tuple[won.Won, list[bytes]] | None:
 def attribute_names(keys: Iterable[bytes]) -> frozenset[str]:
     """The names of the attributes for keys. Only for keys with two parts at least: an attribute such as `standby` is an order to the
     cluster. If there are many, the leaders' come first."""
-    parts = ([part for part in key.split(b"/") if part] for key in sorted(keys, key=lambda key: (not key.endswith(b"/leader"), key)))
+    parts = (
+        [part for part in key.split(b"/") if part]
+        for key in sorted(keys, key=lambda key: (not key.endswith(b"/leader"), key))
+    )
     texts = (b"/".join(each).decode(errors="replace") for each in parts if len(each) > 1)
     found = (re.sub(r"[^A-Za-z0-9_.-]+", "-", text).strip("-.") for text in texts)
     return frozenset([name for name in found if "-" in name and not name.startswith(_READ_BY_THE_CLUSTER)][:SHOWN_MAX])
@@ -101,11 +103,12 @@ def holdup(status: protocol.StatusReply, other: str, *, is_off: bool, is_mainten
         return say("store.fenced-with-power", node=other)
     if presence == "left":
         return say("store.left-silently", node=other)
-    waiting = (each for each in status.waiting if each.stops_all or (each.said is not None and each.said.fields.get("node") == other))
+    waiting = (
+        each
+        for each in status.waiting
+        if each.stops_all or (each.said is not None and each.said.fields.get("node") == other)
+    )
     return next((each.said for each in waiting), None)
-
-
-# ---- what the manager knows ------------------------------------------------------------------------------------------
 
 
 CLIENT = "store"
@@ -116,19 +119,25 @@ MAINTENANCE_NS = 3 * SECOND  # between two looks at the configuration
 WON_DELAY_MS = 500  # so often at most does the manager's log get what this node has won
 
 
-def known(status: protocol.StatusReply, other: str, *, is_power: Callable[[protocol.FenceRecord], bool]) -> ManagerKnows:
+def known(
+    status: protocol.StatusReply, other: str, *, is_power: Callable[[protocol.FenceRecord], bool]
+) -> ManagerKnows:
     """What the manager's status says of the other node. `is_power`: whether a fencing has cut the power or reset the machine."""
     node = next((node for node in status.nodes if node.name == other), None)
     if node is None or not status.configuration_synced:
         return ManagerKnows(boot=node.boot_id if node is not None else "")
     is_off = any(map(is_power, fencings(status, other)))
-    return ManagerKnows(boot=node.boot_id, is_off=is_off, has_left=node.presence == "left", may_take_over="take-over" in status.rights)
+    return ManagerKnows(
+        boot=node.boot_id, is_off=is_off, has_left=node.presence == "left", may_take_over="take-over" in status.rights
+    )
 
 
 def fencings(status: protocol.StatusReply, other: str) -> list[protocol.FenceRecord]:
     """The fencings that may have ended the newest boot of the other node."""
     down = {node.boot_id for node in status.nodes if node.name == other and node.presence == "down"}
-    done = (fence for fence in status.fences if fence.target == other and fence.boot_id in down and fence.state == "success")
+    done = (
+        fence for fence in status.fences if fence.target == other and fence.boot_id in down and fence.state == "success"
+    )
     return [fence for fence in done if fence.action != "on" and fence.device]
 
 
@@ -136,7 +145,9 @@ def agents_of(cib: Cib, fence: protocol.FenceRecord) -> list[set[str]]:
     """The agents of the level that has fenced. The record names one device of it. Where several levels have this device, it may have been
     each of them. Of a device that is not there (any more), nothing is known."""
     agents = {device.id: device.agent for device in read_devices(cib)}
-    levels = [level for level in topology(cib, fence.target, node_attributes(cib, fence.target)) if fence.device in level]
+    levels = [
+        level for level in topology(cib, fence.target, node_attributes(cib, fence.target)) if fence.device in level
+    ]
     return [{agents[device] for device in level if device in agents} for level in levels or [(fence.device,)]]
 
 
@@ -155,7 +166,9 @@ class Follower:
         self._told_won = ""
         self._shown = ShownKeys()
         self.because: Sentence | None = None
-        self._maintenance: tuple[int, bool] | None = None  # when it was asked for, and whether the cluster is in this mode
+        self._maintenance: tuple[int, bool] | None = (
+            None  # when it was asked for, and whether the cluster is in this mode
+        )
 
     def set_won(self, found: won.Won, keys: Iterable[bytes] = ()) -> None:
         """What this node has won in the store: the managers count it when both sides may fence. `keys`: those of programs, for rules."""
@@ -205,7 +218,9 @@ class Follower:
             if not self._is_leaving and await self._leaves(writer):
                 self._is_leaving = True
                 self._tell(StoreLeaves())
-            status = await self._ask(writer, protocol.StatusQuery(serial=self._next(), user="", client=CLIENT, cib=False))
+            status = await self._ask(
+                writer, protocol.StatusQuery(serial=self._next(), user="", client=CLIENT, cib=False)
+            )
             if isinstance(status, protocol.StatusReply):
                 await self._learn(writer, status)
                 found = known(status, self._other, is_power=lambda fence: self._power.get(fence.id, False))
@@ -265,9 +280,16 @@ class Follower:
     async def _set(self, writer: asyncio.StreamWriter, name: str, value: str | None, *, delay_ms: int = 0) -> bool:
         """An attribute of this node; None deletes it. Those that begin with # are private."""
         request = protocol.AttributeSet(
-            serial=self._next(), user="", client=CLIENT, request=secrets.token_hex(8), name=name, value=value, private=name.startswith("#"),
-            delay_ms=delay_ms, wait=False,
-        )  # fmt: skip
+            serial=self._next(),
+            user="",
+            client=CLIENT,
+            request=secrets.token_hex(8),
+            name=name,
+            value=value,
+            private=name.startswith("#"),
+            delay_ms=delay_ms,
+            wait=False,
+        )
         reply = await self._ask(writer, request)
         return isinstance(reply, protocol.Reply) and reply.rc == 0
 
@@ -285,7 +307,9 @@ class Follower:
             if False in found_out or None not in found_out:  # else it is asked again
                 self._power[fence.id] = all(found_out)
 
-    async def _one_cuts_power(self, writer: asyncio.StreamWriter, agents: set[str], asked: dict[str, bool | None]) -> bool | None:
+    async def _one_cuts_power(
+        self, writer: asyncio.StreamWriter, agents: set[str], asked: dict[str, bool | None]
+    ) -> bool | None:
         """One is enough, whatever the others are. None: not known now. `asked`: what agents have told already."""
         for agent in sorted(agents):
             if agent not in asked:
@@ -297,7 +321,9 @@ class Follower:
     async def _cuts_power(self, writer: asyncio.StreamWriter, agent: str) -> bool | None:
         """Whether a fence agent cuts the power. None: its metadata cannot be read now."""
         try:
-            told = await self._ask(writer, protocol.Metadata(serial=self._next(), user="", client=CLIENT, agent=f"stonith:{agent}"))
+            told = await self._ask(
+                writer, protocol.Metadata(serial=self._next(), user="", client=CLIENT, agent=f"stonith:{agent}")
+            )
         except TimeoutError:  # the agent hangs, not the manager
             return None
         if not isinstance(told, protocol.Reply) or not isinstance(told.data, bytes):

@@ -168,7 +168,6 @@ class Writer:
             self._journal = -1
 
 
-# ---- the writing thread ----------------------------------------------------------------------------------------------
 # Writes for the store without holding it up: a thread does them in order, those that wait together with one sync.
 # When the thread hangs in the disk, the next `Replace` gets another one, and nobody hears of the former any more. Threads that hang are
 # few: beyond `HANGING_MAX` an order is refused at once.
@@ -205,7 +204,9 @@ class Hand:
                 elif self._is_torn:
                     raise OSError("an earlier record is missing")
                 else:
-                    records: list[Record] = [record for save in together if isinstance(save, Save) for record in save.records]
+                    records: list[Record] = [
+                        record for save in together if isinstance(save, Save) for record in save.records
+                    ]
                     self._writer.append(records)
             except OSError as error:
                 self._is_torn = True

@@ -14,7 +14,9 @@ from .disabled import DisabledService
 from .faults import take_fault
 from .service import EXIT_DISABLED, StoreService
 
-RECURSION_LIMIT = 2000  # earlier releases logged transactions that were nested as deeply as Python's default of 1000 let them
+RECURSION_LIMIT = (
+    2000  # earlier releases logged transactions that were nested as deeply as Python's default of 1000 let them
+)
 
 
 def run(chosen: Settings, config: Path) -> int:

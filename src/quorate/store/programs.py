@@ -75,7 +75,9 @@ class StorePrograms:
         self.because: Sentence | None = None
         self._changes = Changes(store.log.table)
         self._next_slice: asyncio.TimerHandle | None = None
-        self._bytes_after_events: dict[asyncio.StreamWriter, int] = {}  # what was written to a connection since its last events
+        self._bytes_after_events: dict[
+            asyncio.StreamWriter, int
+        ] = {}  # what was written to a connection since its last events
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, *, is_etcd: bool = False) -> None:
         """Serve one connection of `store.sock`, or with `is_etcd` of the socket that only the gateway's user can open."""
@@ -90,12 +92,17 @@ class StorePrograms:
                 return
             if evicted is not None:
                 evicted.transport.abort()
-            if is_etcd:  # all its users share this connection: one large answer to a watch must not hold up their questions
+            if (
+                is_etcd
+            ):  # all its users share this connection: one large answer to a watch must not hold up their questions
                 writer.transport.set_write_buffer_limits(requests.FRAME_BYTES_MAX)
             while True:
                 question = requests.decode_question(await frames.read(reader, _QUESTION_BYTES_MAX))
                 if is_etcd:
-                    if not (STORE_FOR_GATEWAY.allows(Role.SERVICE, question.request) and is_under(question.request, requests.PUBLIC)):
+                    if not (
+                        STORE_FOR_GATEWAY.allows(Role.SERVICE, question.request)
+                        and is_under(question.request, requests.PUBLIC)
+                    ):
                         break
                     self._ask(question, uid if question.uid is None else question.uid, writer, watches)
                 elif (denial := await self._denial(role, uid, question.request)) is None:
@@ -155,7 +162,9 @@ class StorePrograms:
         self._members_watches.pop((writer, number), None)
         self._changes.end((writer, number))
 
-    def _begin_watch(self, writer: asyncio.StreamWriter, number: int, request: requests.Watch, uid: int, watches: set[int]) -> None:
+    def _begin_watch(
+        self, writer: asyncio.StreamWriter, number: int, request: requests.Watch, uid: int, watches: set[int]
+    ) -> None:
         def send(answer: Answer) -> None:
             if isinstance(answer, requests.WatchEnded | Refused):
                 watches.discard(number)
@@ -170,7 +179,9 @@ class StorePrograms:
         """Return whether the kernel has taken the last events of a connection. The next ones wait in the history until then, so that
         answers never queue behind many events. They do not wait for later answers, of which the gateway's users may never run out."""
         later_bytes = self._bytes_after_events.get(writer)
-        return not writer.transport.is_closing() and (later_bytes is None or writer.transport.get_write_buffer_size() <= later_bytes)
+        return not writer.transport.is_closing() and (
+            later_bytes is None or writer.transport.get_write_buffer_size() <= later_bytes
+        )
 
     def _schedule_slice(self, seconds: float = 0) -> None:
         """Have the next slice of events delivered after the event loop's other work, if a watch is behind."""
@@ -198,15 +209,15 @@ class StorePrograms:
                 tell(self._own(question.request, writer) or requests.Unavailable("starting"))
             case request if (answer := self._own(request, writer)) is not None:
                 tell(answer)
-            case request if not self._store.closed and (refusal := self._quotas.refusal(uid, request, clock.now())) is not None:
+            case request if (
+                not self._store.closed and (refusal := self._quotas.refusal(uid, request, clock.now())) is not None
+            ):
                 tell(refusal)
             case _:
                 self._number += 1
                 self._asked[self._number] = writer, question.number
                 self._quotas.on_asked(self._number, uid, question.request, clock.now())
                 self._happens(ev.Asked(self._number, question.request))
-
-    # ---- what the machine says --------------------------------------------------------------------------------------
 
     def answer(self, number: int, answer: requests.Reply) -> None:
         self._quotas.on_answered(number, answer)

@@ -66,7 +66,9 @@ class Quotas:
             return Refused(code="many-leases")
         if not isinstance(request, _CHANGES):
             return None
-        self._budgets = {user: budget for user, budget in self._budgets.items() if budget.refill(now) < _LIMITS[access.CHANGES].each}
+        self._budgets = {
+            user: budget for user, budget in self._budgets.items() if budget.refill(now) < _LIMITS[access.CHANGES].each
+        }
         budget = self._budgets.setdefault(uid, _Budget(_LIMITS[access.CHANGES].each, now))
         users = [user for user, other, _ in self._open.values() if isinstance(other, _CHANGES)]
         if min(budget.tokens, self._shared_budget.refill(now)) < 1:
@@ -90,7 +92,10 @@ class Quotas:
         uid, request, growth = self._open.pop(number)
         if isinstance(request, requests.Grant) and isinstance(answer, requests.Granted):
             self._lease_owners[answer.lease] = uid
-        elif isinstance(request, requests.Claim) and (row := self._store.log.table.rows.get(claims.key(request.name))) is not None:
+        elif (
+            isinstance(request, requests.Claim)
+            and (row := self._store.log.table.rows.get(claims.key(request.name))) is not None
+        ):
             if isinstance(answer, requests.Claimed) and answer.is_mine:
                 if growth.claims or request.holder:
                     self._claim_owners[request.name] = uid, request.holder
@@ -101,7 +106,10 @@ class Quotas:
         """Return whether a request renews or releases a claim under which a command of this user runs."""
         if not isinstance(request, requests.Claim | requests.Release) or not request.holder:
             return False
-        return self._claim_owners.get(request.name) == (uid, request.holder) and self._holder_of(request.name) == request.holder
+        return (
+            self._claim_owners.get(request.name) == (uid, request.holder)
+            and self._holder_of(request.name) == request.holder
+        )
 
     def _holder_of(self, name: str) -> str | None:
         """Return who has a claim on this node, or None if this node does not have it."""
@@ -113,7 +121,9 @@ class Quotas:
         """The guardian of each command asks for its claim once a second, which changes nothing."""
         if not isinstance(request, requests.Claim) or request.ttl_ms:
             return False
-        open_names = (other.name for _, other, _ in self._open.values() if isinstance(other, requests.Claim | requests.Release))
+        open_names = (
+            other.name for _, other, _ in self._open.values() if isinstance(other, requests.Claim | requests.Release)
+        )
         if request.name in open_names or self._holder_of(request.name) != request.holder:
             return False
         return self._store.leases.counted[self._store.log.table.rows[claims.key(request.name)].lease].lease.ttl_ms == 0
@@ -132,7 +142,10 @@ class Quotas:
             return _Growth(keys=int(is_new), bytes=size * is_new, leases=int(bool(request.ttl_ms)), claims=int(is_new))
         puts = list(_puts(request.do)) if isinstance(request, requests.Do) else []
         rows = table.rows
-        sizes = (len(put.value) + (-len(rows[put.key].value) if put.key in rows else _ROW_BYTES + len(put.key)) for put in puts)
+        sizes = (
+            len(put.value) + (-len(rows[put.key].value) if put.key in rows else _ROW_BYTES + len(put.key))
+            for put in puts
+        )
         return _Growth(
             keys=len({put.key for put in puts if put.key not in table.rows}),
             bytes=sum(max(0, size) for size in sizes),
@@ -149,10 +162,14 @@ class Quotas:
         if growth.leases and len(table.leases) + sum(other.leases for other in coming) > _LIMITS[access.LEASES].others:
             return Refused(code="many-leases")
         if growth.claims:
-            self._claim_owners = {name: owner for name, owner in self._claim_owners.items() if claims.key(name) in table.rows}
+            self._claim_owners = {
+                name: owner for name, owner in self._claim_owners.items() if claims.key(name) in table.rows
+            }
             own = sum(user == uid for user, _ in self._claim_owners.values())
             own += sum(other.claims for user, _, other in self._open.values() if user == uid)
-            if not _LIMITS[access.CLAIMS].has_room(own, self._store.clients.claims + sum(other.claims for other in coming) - 1):
+            if not _LIMITS[access.CLAIMS].has_room(
+                own, self._store.clients.claims + sum(other.claims for other in coming) - 1
+            ):
                 return Refused(code="many-claims")
         return None
 

@@ -94,7 +94,9 @@ class StoreService:
             files = Files(directory)
         except OSError as error:
             broken = "disk-full" if error.errno == errno.ENOSPC else "disk"
-            self._log.write("error", "store", {"what": say("store.no-files", cause=error.strerror or str(error), node=self._other)})
+            self._log.write(
+                "error", "store", {"what": say("store.no-files", cause=error.strerror or str(error), node=self._other)}
+            )
         else:
             disk, image, number = files.disk, files.image, files.number
             if files.kept:
@@ -103,9 +105,13 @@ class StoreService:
         mark = None if broken else self._read_mark()
         if broken:
             self._write_mark(None)  # the other may go on as soon as it hears of this
-        self._store = Store(self._node, self._other, clock.boot_id(), disk, image, mark, secrets.randbits(40), clock.now(), broken)
+        self._store = Store(
+            self._node, self._other, clock.boot_id(), disk, image, mark, secrets.randbits(40), clock.now(), broken
+        )
         acls = AclState(self._where.manager_socket, self._where.run)
-        self._programs = StorePrograms(self._store, self._other, self._happens, self._own, acls.role_of_member, self.disable)
+        self._programs = StorePrograms(
+            self._store, self._other, self._happens, self._own, acls.role_of_member, self.disable
+        )
         self._disk = StoreWriter(directory, number, lambda answer: _post(loop, self._happens, answer))
         self._ticked_at = clock.now()  # the files may have taken long
         threading.Thread(target=self._watch, name="store-watch", daemon=True).start()
@@ -165,18 +171,24 @@ class StoreService:
     def _watch(self) -> None:
         """Exit if the process stalls, because it holds the other node up. Applying entries is no stall, however many the journal has: the
         next process would only begin with the first one again. If one process after the other spins, the store is disabled."""
-        progress, progress_at, cpu_seconds = (self._store.log.count, self._ticked_at), self._ticked_at, time.process_time()
+        progress, progress_at, cpu_seconds = (
+            (self._store.log.count, self._ticked_at),
+            self._ticked_at,
+            time.process_time(),
+        )
         while clock.now() - progress_at < HANGS_NS:
             time.sleep(WATCH_SECONDS)
             if progress != (self._store.log.count, self._ticked_at):
-                progress, progress_at, cpu_seconds = (self._store.log.count, self._ticked_at), clock.now(), time.process_time()
+                progress, progress_at, cpu_seconds = (
+                    (self._store.log.count, self._ticked_at),
+                    clock.now(),
+                    time.process_time(),
+                )
         if time.process_time() - cpu_seconds >= BUSY_SECONDS:
             with contextlib.suppress(OSError):  # without the record, the next process tries again
                 if faults.count_stall(self._where.run, clock.now()) >= faults.STALLS_MAX:
                     self.disable(TimeoutError("the store's process stalls again and again"))
         os._exit(75)
-
-    # ---- the group --------------------------------------------------------------------------------------------------
 
     async def _take_part(self) -> None:
         while True:
@@ -215,8 +227,6 @@ class StoreService:
         await asyncio.sleep(LOST_SECONDS)
         if self._group is members and members.view.id == view:
             await members.leave()
-
-    # ---- the machine ------------------------------------------------------------------------------------------------
 
     def _happens(self, event: ev.Event) -> None:
         try:
@@ -263,7 +273,9 @@ class StoreService:
         try:
             atomic_file.write(path, backup.encode(values, node=self._node, taken=taken, revision=image.revision), 0o600)
         except OSError as error:
-            self._log.write("error", "store", {"what": say("store.fork-lost", path=str(path), cause=error.strerror or str(error))})
+            self._log.write(
+                "error", "store", {"what": say("store.fork-lost", path=str(path), cause=error.strerror or str(error))}
+            )
             return
         self._log.write("warning", "store", {"what": say("store.fork", path=str(path), node=self._other)})
 
@@ -286,8 +298,6 @@ class StoreService:
             self._mark.unlink(missing_ok=True)
         else:
             run_reserve.write(self._mark, msgspec.msgpack.encode(mark), 0o600, recycles=True)
-
-    # ---- programs of this node ---------------------------------------------------------------------------------------
 
     @contextlib.asynccontextmanager
     async def _listening(self) -> AsyncIterator[None]:
@@ -348,10 +358,19 @@ class StoreService:
         store = self._store
         table = store.log.table
         return requests.StoreState(
-            node=self._node, other=self._other, mode=store.mode.value, why=store.why_not(), generation=store.log.crew.generation,
-            revision=table.revision, keys=len(table.rows), leases=len(table.leases), claims=store.clients.claims,
-            bytes=table.size, is_released=store.is_released, kept=self._kept(),
-        )  # fmt: skip
+            node=self._node,
+            other=self._other,
+            mode=store.mode.value,
+            why=store.why_not(),
+            generation=store.log.crew.generation,
+            revision=table.revision,
+            keys=len(table.rows),
+            leases=len(table.leases),
+            claims=store.clients.claims,
+            bytes=table.size,
+            is_released=store.is_released,
+            kept=self._kept(),
+        )
 
     def _kept(self) -> tuple[str, ...]:
         """Files with values that do not count any more: somebody may miss them."""

@@ -42,7 +42,8 @@ class _Revision:
         self.number, self.events = number, tuple(events)
         self._sorted_keys = sorted(event.key for event in self.events)
         self.size = _REVISION_BYTES + sum(
-            _EVENT_BYTES + len(event.key) + (len(event.row.value) if event.row is not None else 0) for event in self.events
+            _EVENT_BYTES + len(event.key) + (len(event.row.value) if event.row is not None else 0)
+            for event in self.events
         )
 
     def concerns(self, request: Watch) -> bool:
@@ -71,11 +72,15 @@ class Changes:
     def _begin(self, table: KeyTable) -> None:
         self._history: dict[int, _Revision] = {}  # by position, from `_first` to before `_end`
         self._first = self._end = self._events = self._bytes = 0
-        self._oldest = self._known = table.revision  # the first revision in the history, and the last one that the table had
+        self._oldest = self._known = (
+            table.revision
+        )  # the first revision in the history, and the last one that the table had
         events = (Event(row.changed, key, row) for key, row in table.rows.items() if row.changed == table.revision)
         self._append(_Revision(table.revision, events))
 
-    def watch(self, name: Hashable, request: Watch, send: Send, uid: int = 0, has_room: Callable[[], bool] = lambda: True) -> bool:
+    def watch(
+        self, name: Hashable, request: Watch, send: Send, uid: int = 0, has_room: Callable[[], bool] = lambda: True
+    ) -> bool:
         """Begin a watch of the user `uid` in place of any with this name, and return whether it runs. It gets events only while
         `has_room` says that its reader keeps up."""
         self.end(name)
@@ -90,7 +95,9 @@ class Changes:
             return False
         position = self._end
         if request.since:
-            position = self._first + bisect_left(range(self._first, self._end), request.since, key=lambda at: self._history[at].number)
+            position = self._first + bisect_left(
+                range(self._first, self._end), request.since, key=lambda at: self._history[at].number
+            )
         self._watchers[name] = _Watcher(request, send, has_room, uid, position)
         return True
 
@@ -113,7 +120,8 @@ class Changes:
                 self._append(_Revision(number, group))
         needed = min((watcher.position for watcher in self._watchers.values()), default=self._end)
         while self._first < self._end - 1 and (
-            self._bytes > BACKLOG_BYTES_MAX or (self._first < needed and (self._events > EVENTS_MAX or self._bytes > BYTES_MAX))
+            self._bytes > BACKLOG_BYTES_MAX
+            or (self._first < needed and (self._events > EVENTS_MAX or self._bytes > BYTES_MAX))
         ):
             self._forget_oldest()
         if needed < self._first:

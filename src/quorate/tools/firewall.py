@@ -21,7 +21,6 @@ from quorate.model.sentences import Said, say, with_remedy
 from quorate.model.settings import SerialLink, Settings
 from quorate.model.untrusted import decode_json
 
-# ---- chains of rules -------------------------------------------------------------------------------------------------
 # What becomes of a packet in chains of rules. The readers of nftables and iptables say for each rule whether it matches.
 # A rule that cannot be judged may match or not, and both ways are followed. So a port counts as closed only if every way ends in a drop.
 
@@ -104,7 +103,6 @@ def _ends(chains: Mapping[str, Sequence[FirewallRule]], name: str, depth: int, k
     return ends
 
 
-# ---- nftables --------------------------------------------------------------------------------------------------------
 # The rules of nftables, from `nft --json list ruleset`. firewalld writes such rules. Source: libnftables-json(5).
 
 
@@ -121,9 +119,17 @@ def _closing_nftables(ruleset: Sequence[Mapping[str, Json]], packet: Packet) -> 
         if chain.get("hook") != "input" or chain["family"] not in _FAMILIES[packet.version]:
             continue
         place = chain["family"], chain["table"]
-        if any("dormant" in each.get("flags", ()) for each in _all(ruleset, "table") if (each["family"], each["name"]) == place):
+        if any(
+            "dormant" in each.get("flags", ())
+            for each in _all(ruleset, "table")
+            if (each["family"], each["name"]) == place
+        ):
             continue
-        sets = {f"@{each['name']}": each.get("elem", []) for each in _all(ruleset, "set") if (each["family"], each["table"]) == place}
+        sets = {
+            f"@{each['name']}": each.get("elem", [])
+            for each in _all(ruleset, "set")
+            if (each["family"], each["table"]) == place
+        }
         chains: dict[str, list[FirewallRule]] = {}
         for rule in (each for each in _all(ruleset, "rule") if (each["family"], each["table"]) == place):
             chains.setdefault(rule["chain"], []).extend(_rules(rule["expr"], packet, sets))
@@ -136,7 +142,9 @@ def _all(ruleset: Sequence[Mapping[str, Json]], kind: str) -> Iterator[Json]:
     return (each[kind] for each in ruleset if kind in each)
 
 
-def _rules(statements: Sequence[Mapping[str, Json]], packet: Packet, sets: Mapping[str, Json]) -> Iterator[FirewallRule]:
+def _rules(
+    statements: Sequence[Mapping[str, Json]], packet: Packet, sets: Mapping[str, Json]
+) -> Iterator[FirewallRule]:
     """The rules that the statements of one nftables rule come to. A map of verdicts is a rule for each entry."""
     matches: list[Match] = []
     for statement in statements:
@@ -159,7 +167,9 @@ def _rule(matches: Match, statement: Mapping[str, Json]) -> FirewallRule:
         return FirewallRule(matches, "jump" if kind == "jump" else "goto", value["target"])
     if kind in ("drop", "reject", "return"):
         return FirewallRule(matches, "return" if kind == "return" else "drop")
-    return FirewallRule(matches if kind in ("accept", "continue") else matches and None, "next" if kind == "continue" else "accept")
+    return FirewallRule(
+        matches if kind in ("accept", "continue") else matches and None, "next" if kind == "continue" else "accept"
+    )
 
 
 def _nftables_match(left: Json, right: Json, operator: str, packet: Packet, sets: Mapping[str, Json]) -> Match:
@@ -167,11 +177,18 @@ def _nftables_match(left: Json, right: Json, operator: str, packet: Packet, sets
         return None
     payload = left.get("payload", {})
     header = payload.get("protocol")
-    if header in ("ip", "ip6") and header != _FAMILIES[packet.version][1] or header in _OTHER_PROTOCOLS and header != packet.protocol:
+    if (
+        header in ("ip", "ip6")
+        and header != _FAMILIES[packet.version][1]
+        or header in _OTHER_PROTOCOLS
+        and header != packet.protocol
+    ):
         return False  # whatever the operator is
     if operator not in ("==", "!=", "in"):
         return None
-    field = payload.get("field") or next((f"{kind} {left[kind].get('key')}" for kind in ("meta", "ct") if kind in left), "")
+    field = payload.get("field") or next(
+        (f"{kind} {left[kind].get('key')}" for kind in ("meta", "ct") if kind in left), ""
+    )
     if isinstance(right, str) and right.startswith("@"):
         right = sets.get(right, [None])
     values = right.get("set", [right]) if isinstance(right, dict) else right if isinstance(right, list) else [right]
@@ -203,14 +220,27 @@ def _is(field: str, value: Json, packet: Packet) -> Match:
     return None
 
 
-# ---- iptables --------------------------------------------------------------------------------------------------------
 # The rules of iptables, from `iptables-save -t filter`. ufw writes such rules. Sources: iptables(8), iptables-extensions(8).
 
 
 _VERDICTS: Mapping[str, Verdict] = {
-    "ACCEPT": "accept", "DROP": "drop", "REJECT": "drop", "RETURN": "return", "LOG": "next", "NFLOG": "next", "": "next",
-}  # fmt: skip
-_PLAIN = ("tcp", "udp", "multiport", "conntrack", "state", "comment", "addrtype")  # extensions that their options say all about
+    "ACCEPT": "accept",
+    "DROP": "drop",
+    "REJECT": "drop",
+    "RETURN": "return",
+    "LOG": "next",
+    "NFLOG": "next",
+    "": "next",
+}
+_PLAIN = (
+    "tcp",
+    "udp",
+    "multiport",
+    "conntrack",
+    "state",
+    "comment",
+    "addrtype",
+)  # extensions that their options say all about
 
 
 def _is_closed_by_iptables(saved: str, packet: Packet) -> bool:
@@ -235,7 +265,9 @@ def _is_closed_by_iptables(saved: str, packet: Packet) -> bool:
 def _matches(words: Sequence[str], packet: Packet) -> Iterator[Match]:
     for at, word in enumerate(words):
         if word.startswith("-") and (at == 0 or words[at - 1] != "--comment"):
-            yield _unless(at > 0 and words[at - 1] == "!", _iptables_match(word, "".join(words[at + 1 : at + 2]), packet))
+            yield _unless(
+                at > 0 and words[at - 1] == "!", _iptables_match(word, "".join(words[at + 1 : at + 2]), packet)
+            )
 
 
 def _iptables_match(option: str, value: str, packet: Packet) -> Match:
@@ -247,7 +279,9 @@ def _iptables_match(option: str, value: str, packet: Packet) -> Match:
         case "-i":
             return _comes_by(packet, value, "+")
         case "--dport" | "--dports":
-            return _some(int(each.split(":")[0]) <= packet.port <= int(each.split(":")[-1]) for each in value.split(","))
+            return _some(
+                int(each.split(":")[0]) <= packet.port <= int(each.split(":")[-1]) for each in value.split(",")
+            )
         case "--ctstate" | "--state":
             return "NEW" in value.split(",")
         case "--dst-type":
@@ -259,12 +293,12 @@ def _iptables_match(option: str, value: str, packet: Packet) -> Match:
     return None
 
 
-# ---- closed ports ----------------------------------------------------------------------------------------------------
-
-
 CODE = "port-closed"
 SERVICES = {(5405, "udp"): "quorate", (7480, "tcp"): "quorate-console"}  # as in packages/firewall
-_FILES = {"firewalld": "/usr/lib/firewalld/services/quorate.xml", "ufw": "/etc/ufw/applications.d/quorate"}  # pip does not install them
+_FILES = {
+    "firewalld": "/usr/lib/firewalld/services/quorate.xml",
+    "ufw": "/etc/ufw/applications.d/quorate",
+}  # pip does not install them
 _PROGRAMS = "/usr/sbin:/sbin:/usr/bin:/bin"
 _SECONDS = 5
 
@@ -275,7 +309,9 @@ def _output(program: str, *words: str) -> str:
     """The output of a program; "" where it is not installed, or fails."""
     try:
         argv = [shutil.which(program, path=_PROGRAMS) or program, *words]
-        return subprocess.run(argv, capture_output=True, text=True, errors="replace", timeout=_SECONDS, check=True).stdout
+        return subprocess.run(
+            argv, capture_output=True, text=True, errors="replace", timeout=_SECONDS, check=True
+        ).stdout
     except (OSError, subprocess.SubprocessError):
         return ""
 
@@ -292,7 +328,9 @@ def problems(settings: Settings, cards: Mapping[str, Card], ask: Ask = _output) 
             continue  # rules in a form that is not known here: nothing is concluded from them
         if found is not None:
             told.add((packet.protocol, packet.port))
-            what = say("confinement.port-closed", protocol=packet.protocol.upper(), port=str(packet.port), purpose=purpose)
+            what = say(
+                "confinement.port-closed", protocol=packet.protocol.upper(), port=str(packet.port), purpose=purpose
+            )
             yield MachineProblem(
                 code=CODE,
                 place=say("confinement.firewall"),
@@ -309,9 +347,13 @@ def _expected(settings: Settings, cards: Mapping[str, Card]) -> Iterator[tuple[S
         address = ipaddress.ip_address(own)
         card = cards.get(str(address))
         return Packet(
-            version=address.version, protocol=protocol, port=port, source=source, destination="" if address.is_unspecified else own,
+            version=address.version,
+            protocol=protocol,
+            port=port,
+            source=source,
+            destination="" if address.is_unspecified else own,
             interface=card.interface if card else "",
-        )  # fmt: skip
+        )
 
     def is_reachable(own: str) -> bool:
         try:
@@ -322,11 +364,14 @@ def _expected(settings: Settings, cards: Mapping[str, Card]) -> Iterator[tuple[S
     for link in settings.my_links:
         if not isinstance(link, SerialLink) and is_reachable(own := link.addresses[settings.node]):
             others = (address for node, address in link.addresses.items() if node != settings.node)
-            yield from ((say("confinement.for-link", name=link.name), packet("udp", own, link.port, other)) for other in others)
+            yield from (
+                (say("confinement.for-link", name=link.name), packet("udp", own, link.port, other)) for other in others
+            )
     served = (
-        (say("confinement.for-console"), settings.console.listen), (say("confinement.for-metrics"), settings.console.metrics),
+        (say("confinement.for-console"), settings.console.listen),
+        (say("confinement.for-metrics"), settings.console.metrics),
         (say("confinement.for-answers"), settings.alerts.listen),
-    )  # fmt: skip
+    )
     yield from ((purpose, packet("tcp", *place)) for purpose, place in served if place and is_reachable(place[0]))
 
 
@@ -338,13 +383,17 @@ def _opening(packet: Packet, ask: Ask) -> tuple[Said, tuple[str, ...]] | None:
     chain = _closing_nftables(decode_json(ask("nft", "--json", "list", "ruleset") or "{}").get("nftables", ()), packet)
     port, service = f"{packet.port}/{packet.protocol}", SERVICES.get((packet.port, packet.protocol))
     if by_iptables and ":ufw" in saved:
-        return say("confinement.open-port"), (f"ufw allow {service if service and os.path.exists(_FILES['ufw']) else port}",)
+        return say("confinement.open-port"), (
+            f"ufw allow {service if service and os.path.exists(_FILES['ufw']) else port}",
+        )
     if (chain is not None and chain[1] == "firewalld") or (by_iptables and ":INPUT_ZONES" in saved):
         what = f"--add-service={service}" if service and os.path.exists(_FILES["firewalld"]) else f"--add-port={port}"
         words = f"{_zone(packet, ask)}{what}"  # no --reload: it would take away the rules that are not permanent
         return say("confinement.open-port"), (f"firewall-cmd {words}", f"firewall-cmd --permanent {words}")
     if by_iptables:
-        return say("confinement.open-and-keep-port"), (f"{program} -I INPUT -p {packet.protocol} --dport {packet.port} -j ACCEPT",)
+        return say("confinement.open-and-keep-port"), (
+            f"{program} -I INPUT -p {packet.protocol} --dport {packet.port} -j ACCEPT",
+        )
     if chain is not None:
         rule = f"{shlex.join(chain)} {packet.protocol} dport {packet.port} accept"
         return say("confinement.open-and-keep-port"), (f"nft insert rule {rule}",)

@@ -102,7 +102,9 @@ def hand_over(call: Invocation, watches: bool = False) -> int:
     if watches and call.interactive:
         os.execve(real, [real, *call.args], environ)
     try:
-        done = subprocess.run([real, *call.args], capture_output=True, text=True, errors="replace", env=environ, timeout=REAL_SECONDS)
+        done = subprocess.run(
+            [real, *call.args], capture_output=True, text=True, errors="replace", env=environ, timeout=REAL_SECONDS
+        )
     except subprocess.TimeoutExpired:
         call.error(f"{call.name}: {real} did not end within {REAL_SECONDS} s")
         return 1
@@ -122,9 +124,6 @@ def real_command(name: str, places: tuple[str, ...] = REAL_PLACES) -> str | None
         except OSError:
             continue
     return None
-
-
-# ---- as cmap's keys -------------------------------------------------------------------------------------------------
 
 
 def keys(facts: GroupFacts) -> dict[str, tuple[str, str]]:

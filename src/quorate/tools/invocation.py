@@ -65,7 +65,9 @@ class Invocation(msgspec.Struct, kw_only=True):
     interactive: bool = False  # runs in the caller's own process: may refresh, may ask
     wall: Callable[[], float] = time.time
     wire: Wire | None = None  # to a manager that is reached otherwise than by its socket
-    asks_agents: bool = True  # for their metadata. Not where the configuration is a stranger's, and nothing that it names may run
+    asks_agents: bool = (
+        True  # for their metadata. Not where the configuration is a stranger's, and nothing that it names may run
+    )
 
     def now(self) -> LocalTime:
         """The wall clock's seconds with the caller's time zone, for rules with dates."""

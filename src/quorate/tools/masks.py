@@ -93,7 +93,9 @@ class Masks:
         return etree.tostring(tree, encoding="utf-8", xml_declaration=False, pretty_print=True)
 
     def _element(self, element: etree._Element) -> None:
-        if element.text is not None and not element.text.isspace():  # of comments as well: people leave old devices there
+        if (
+            element.text is not None and not element.text.isspace()
+        ):  # of comments as well: people leave old devices there
             element.text = self.text(element.text)
         if element.tail is not None and not element.tail.isspace():
             element.tail = self.text(element.tail)
@@ -102,12 +104,16 @@ class Masks:
             named = name if attribute == "value" and self.hides(name) else attribute.rpartition("}")[2]
             if self.hides(named):
                 element.set(attribute, self._instead(named, value))
-            elif "=" in value or " " in value or "://" in value:  # no id or reference, but perhaps a URL or options in one string
+            elif (
+                "=" in value or " " in value or "://" in value
+            ):  # no id or reference, but perhaps a URL or options in one string
                 element.set(attribute, self.text(value))
 
     def text(self, text: str) -> str:
         text = mask_urls(_TAG.sub(self._tag, text), self.hides, self._instead)
-        text = _CHANGED.sub(lambda found: found[1] + self._instead(found[2], found[3]) if self.hides(found[2]) else found[0], text)
+        text = _CHANGED.sub(
+            lambda found: found[1] + self._instead(found[2], found[3]) if self.hides(found[2]) else found[0], text
+        )
         pieces: list[str] = []
         done = 0
         for head in _HEAD.finditer(text):  # a name that is not hidden may stand before one that is: "failed: passwd=x"
@@ -157,7 +163,6 @@ def _end_of_value(text: str, start: int) -> int:
     return found.end() if found[0][0] == "[" else start + len(found[0].rstrip(_BEHIND))
 
 
-# ---- command lines ---------------------------------------------------------------------------------------------------
 # The command line of a change, as the history of the configuration keeps it: without values that look like secrets.
 
 

@@ -111,7 +111,6 @@ def running_status(settings: Settings) -> protocol.StatusReply | None:
         return None
 
 
-# ---- nodes that leave ------------------------------------------------------------------------------------------------
 # Waiting until nodes have left the cluster, whoever has asked them to.
 
 
@@ -119,7 +118,9 @@ LEAVING_SECONDS = 300.0
 _POLL_SECONDS = 0.1
 
 
-def who_stays(leaving: Collection[str], present: Callable[[], Collection[str]], seconds: float = LEAVING_SECONDS) -> list[str]:
+def who_stays(
+    leaving: Collection[str], present: Callable[[], Collection[str]], seconds: float = LEAVING_SECONDS
+) -> list[str]:
     """Wait for nodes to leave. Returns as soon as none of them is `present` any more: nobody; or, when the time is over, those that still
     are."""
     until = time.clock_gettime(time.CLOCK_BOOTTIME) + seconds

@@ -38,7 +38,9 @@ def opt(
     names: str, text: str, value: str = "", *, optional: bool = False, group: str = "Options", hidden: bool = False
 ) -> CommandOption:
     """`names` separated by spaces: "Q query"."""
-    return CommandOption(names=tuple(names.split()), text=text, value=value, optional=optional, group=group, hidden=hidden)
+    return CommandOption(
+        names=tuple(names.split()), text=text, value=value, optional=optional, group=group, hidden=hidden
+    )
 
 
 class Parsed(msgspec.Struct):

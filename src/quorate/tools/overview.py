@@ -98,7 +98,10 @@ def describe(reply: protocol.StatusReply) -> str:
         ]
     if reply.polled:
         more = f" and {len(reply.polled) - POLLED_MAX} more" if len(reply.polled) > POLLED_MAX else ""
-        lines += ["", f"Polled:   {', '.join(reply.polled[:POLLED_MAX])}{more}; on this node, only the next monitor notices their end"]
+        lines += [
+            "",
+            f"Polled:   {', '.join(reply.polled[:POLLED_MAX])}{more}; on this node, only the next monitor notices their end",
+        ]
     return "\n".join(map(one_line, lines)) + "\n"
 
 

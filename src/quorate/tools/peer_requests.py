@@ -37,7 +37,9 @@ def keep_secret(environ: Mapping[str, str], secret: Secret, ask: Ask | None = No
     return keep_secrets(environ, [secret], ask)[0]
 
 
-def keep_secrets(environ: Mapping[str, str], secrets: Sequence[Secret], ask: Ask | None = None) -> list[courier.PeerAnswers]:
+def keep_secrets(
+    environ: Mapping[str, str], secrets: Sequence[Secret], ask: Ask | None = None
+) -> list[courier.PeerAnswers]:
     """Change secrets on all nodes that are up, and return the answers for each secret.
 
     Each gets a version above all that these nodes have of it, so the change counts whatever the clocks say. The answer of a node that
@@ -74,7 +76,9 @@ def _find_refusals(
         return {}
     refusals = {}
     for node, answer in ask_until_answered(environ, courier.AllSecrets(), nodes, ask).answers.items():
-        if answer.problem or [secret.value for secret in _secrets_in(answer) if secret.key == change.key] != [change.value]:
+        if answer.problem or [secret.value for secret in _secrets_in(answer) if secret.key == change.key] != [
+            change.value
+        ]:
             refusals[node] = courier.refusal(say(SUPERSEDED, parameter=change.parameter, resource=change.resource))
     return refusals
 

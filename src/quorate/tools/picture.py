@@ -81,9 +81,12 @@ def svg(graph: Graph) -> str:
     boxes: dict[int, tuple[float, float, float]] = {}  # x, y, width
     widest = 200.0
     for depth, row in enumerate(rows):
-        row.sort(key=lambda number: (
-            sum(middle[first] for first in arrows[number]) / len(arrows[number]) if arrows[number] else 0.0,
-            label(actions[number])))
+        row.sort(
+            key=lambda number: (
+                sum(middle[first] for first in arrows[number]) / len(arrows[number]) if arrows[number] else 0.0,
+                label(actions[number]),
+            )
+        )
         x = float(_GAP)
         for number in row:
             width = float(_WIDTH_PER_LETTER * len(label(actions[number])) + 14)
@@ -95,25 +98,32 @@ def svg(graph: Graph) -> str:
     parts = [
         f'<svg xmlns="http://www.w3.org/2000/svg" width="{widest:.0f}" height="{height}" font-family="monospace" font-size="11">',
         '<defs><marker id="a" viewBox="0 0 8 8" refX="8" refY="4" markerWidth="7" markerHeight="7" orient="auto">'
-        '<path d="M0,0 L8,4 L0,8 z" fill="#777"/></marker></defs>']
+        '<path d="M0,0 L8,4 L0,8 z" fill="#777"/></marker></defs>',
+    ]
     for number, firsts in arrows.items():
         tx, ty, tw = boxes[number]
         for first in firsts:
             fx, fy, fw = boxes[first]
-            parts.append(f'<path d="M{fx + fw / 2:.1f},{fy + _HEIGHT:.1f} L{tx + tw / 2:.1f},{ty:.1f}" stroke="#777" fill="none" '
-                         'marker-end="url(#a)"/>')
+            parts.append(
+                f'<path d="M{fx + fw / 2:.1f},{fy + _HEIGHT:.1f} L{tx + tw / 2:.1f},{ty:.1f}" stroke="#777" fill="none" '
+                'marker-end="url(#a)"/>'
+            )
     for number, (x, y, width) in boxes.items():
         action = actions[number]
         dashed = ' stroke-dasharray="4"' if action.kind is ActionKind.PSEUDO else ""
-        parts.append(f'<g><title>{escape(label(action))}</title><rect x="{x:.1f}" y="{y:.1f}" width="{width}" height="{_HEIGHT}" '
-                     f'rx="5" fill="{_FILL[action.kind]}" stroke="#555"{dashed}/>'
-                     f'<text x="{x + 7:.1f}" y="{y + 17:.1f}">{escape(label(action))}</text></g>')
+        parts.append(
+            f'<g><title>{escape(label(action))}</title><rect x="{x:.1f}" y="{y:.1f}" width="{width}" height="{_HEIGHT}" '
+            f'rx="5" fill="{_FILL[action.kind]}" stroke="#555"{dashed}/>'
+            f'<text x="{x + 7:.1f}" y="{y + 17:.1f}">{escape(label(action))}</text></g>'
+        )
     return "\n".join([*parts, "</svg>"]) + "\n"
 
 
 @click.command(context_settings={"help_option_names": ["-h", "--help"]})
 @click.option("--svg", "as_svg", is_flag=True, help="Print an SVG picture. This needs no other program.")
-@click.option("-x", "--xml-file", "file", help="Use the CIB in this file instead of the cluster's ('-': standard input).")
+@click.option(
+    "-x", "--xml-file", "file", help="Use the CIB in this file instead of the cluster's ('-': standard input)."
+)
 @click.option("-o", "--output", help="Write to this file instead of standard output.")
 def dot(as_svg: bool, file: str | None, output: str | None) -> None:
     """Draw the actions that the cluster would do now, as text for graphviz or as SVG."""
@@ -125,8 +135,11 @@ def dot(as_svg: bool, file: str | None, output: str | None) -> None:
         sys.exit(failure.code)
     done = schedule(root, moment(call, root, file))
     if as_svg and len(done.graph.synapses) > ACTIONS_MAX:
-        click.echo(f"quorate: {len(done.graph.synapses)} actions make no picture (at most {ACTIONS_MAX}); without --svg the "
-                   "graph comes as text", err=True)
+        click.echo(
+            f"quorate: {len(done.graph.synapses)} actions make no picture (at most {ACTIONS_MAX}); without --svg the "
+            "graph comes as text",
+            err=True,
+        )
         sys.exit(1)
     text = svg(done.graph) if as_svg else for_graphviz(done)
     try:

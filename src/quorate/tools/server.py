@@ -58,7 +58,9 @@ def installed_version() -> tuple[int, int]:
 
 
 _ANY_FILE = os.path.abspath(__file__)
-_LOADED_VERSION = installed_version()  # the supervisor loads this module when it starts, and a server that is started again is its fork
+_LOADED_VERSION = (
+    installed_version()
+)  # the supervisor loads this module when it starts, and a server that is started again is its fork
 
 
 class CallerGone(Exception):
@@ -222,7 +224,9 @@ class Server:
         run: Callable[[Invocation], int],
         local: Callable[[ClientCall], bool],
         *,
-        allowed: Callable[[int], bool] = lambda uid: TOOLS.allows(Role.ROOT if uid == 0 else Role.OTHER, ClientCall.__name__),
+        allowed: Callable[[int], bool] = lambda uid: TOOLS.allows(
+            Role.ROOT if uid == 0 else Role.OTHER, ClientCall.__name__
+        ),
         long: Callable[[ClientCall], bool] = lambda call: False,
     ) -> None:
         self.directory = directory
@@ -351,7 +355,10 @@ def run(environ: Mapping[str, str], directory: str = "", has_forked: Callable[[]
     server = Server(
         directory,
         cli.execute,
-        lambda call: cli.is_local(call.name, call.args, call.stdout_tty) or (call.umask != UMASK and cli.writes_file(call.name, call.args)),
+        lambda call: (
+            cli.is_local(call.name, call.args, call.stdout_tty)
+            or (call.umask != UMASK and cli.writes_file(call.name, call.args))
+        ),
         long=lambda call: cli.is_long(call.name, call.args),
     )
     server.use_pool(WorkerPool.begin(server.answer_aside))

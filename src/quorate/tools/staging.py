@@ -45,9 +45,6 @@ def is_agreed(question: str = "Change it", undone: str = "Nothing was changed") 
     return False
 
 
-# ---- options and failures --------------------------------------------------------------------------------------------
-
-
 _P = ParamSpec("_P")
 CONFIG_HELP = "This node's quorate.toml. Default: $QUORATE_CONFIG, else the file in /etc/quorate."
 config_option = click.option("--config", metavar="PATH", help=CONFIG_HELP)

@@ -12,9 +12,6 @@ from collections.abc import Iterable, Sequence
 
 import msgspec
 
-# ---- colours ---------------------------------------------------------------------------------------------------------
-
-
 BOLD, RED, GREEN, YELLOW, ALARM = "1", "31", "32", "33", "1;31"  # ALARM: bold and red
 
 
@@ -43,9 +40,6 @@ def _painted(line: str, rules: Sequence[ColourRule]) -> str:
     return line
 
 
-# ---- paragraphs ------------------------------------------------------------------------------------------------------
-
-
 _COMMAND = re.compile(r"`[^`]*`")
 _JOINT = "\0"  # stands for a space at which no line may end
 
@@ -55,5 +49,7 @@ def paragraph(text: str, width: int, indent: str = "", commands: Iterable[str] =
     held = _COMMAND.sub(lambda command: command[0].replace(" ", _JOINT), text)
     for command in commands:
         held = held.replace(command, command.replace(" ", _JOINT))
-    lines = textwrap.wrap(held, width, initial_indent=indent, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False)
+    lines = textwrap.wrap(
+        held, width, initial_indent=indent, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False
+    )
     return [line.replace(_JOINT, " ") for line in lines]

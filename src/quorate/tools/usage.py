@@ -57,11 +57,18 @@ def lines(told: Sequence[NodeUsage], found: Sequence[Crowded]) -> Iterator[str]:
     rows = [("node", "memory", "needed", "processors")]
     rows += [(each.node, _size(each.total_mib), _size(_needed(each)), str(each.cpus)) for each in told]
     yield from _table(rows)
-    services = sorted(((each, node.node) for node in told for each in node.services if each.memory_mib or each.cpu_percent),
-                      key=lambda pair: (-pair[0].memory_mib, pair[0].name))  # fmt: skip
+    services = sorted(
+        ((each, node.node) for node in told for each in node.services if each.memory_mib or each.cpu_percent),
+        key=lambda pair: (-pair[0].memory_mib, pair[0].name),
+    )
     if services:
         yield ""
-        yield from _table([("service", "node", "memory", "most in a day", "processors"), *(_row(each, node) for each, node in services)])
+        yield from _table(
+            [
+                ("service", "node", "memory", "most in a day", "processors"),
+                *(_row(each, node) for each, node in services),
+            ]
+        )
     if len(told) < 2:
         return  # there is no other node that could be too small
     yield ""
@@ -91,16 +98,24 @@ def _table(rows: Sequence[tuple[str, ...]]) -> Iterator[str]:
 def _as_json(told: Sequence[NodeUsage], found: Sequence[Crowded]) -> str:
     nodes = [
         {
-            "node": node.node, "memory_mib": node.total_mib, "needed_mib": _needed(node), "processors": node.cpus,
-            "services": [{"name": each.name, "memory_mib": each.memory_mib, "peak_mib": each.peak_mib, "processors": each.cpu_percent / 100}
-                         for each in node.services if each.memory_mib or each.cpu_percent],
+            "node": node.node,
+            "memory_mib": node.total_mib,
+            "needed_mib": _needed(node),
+            "processors": node.cpus,
+            "services": [
+                {
+                    "name": each.name,
+                    "memory_mib": each.memory_mib,
+                    "peak_mib": each.peak_mib,
+                    "processors": each.cpu_percent / 100,
+                }
+                for each in node.services
+                if each.memory_mib or each.cpu_percent
+            ],
         }
         for node in told
-    ]  # fmt: skip
+    ]
     return json.dumps({"nodes": nodes, "too_full": [each.plain() for each in found]}, indent=2)
-
-
-# ---- utilization -----------------------------------------------------------------------------------------------------------
 
 
 def _fill(backend: Backend, cib: Cib, now: int, told: Sequence[NodeUsage]) -> int:

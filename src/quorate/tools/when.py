@@ -9,9 +9,7 @@ import time
 from quorate.model.patterns import lazy_pattern
 
 _UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 7 * 86_400}
-_SPAN = lazy_pattern(
-    r"-?(\d{1,9})\s*(s|sec|secs|seconds?|m|min|mins|minutes?|h|hours?|d|days?|w|weeks?)(?:\s+ago)?"
-)
+_SPAN = lazy_pattern(r"-?(\d{1,9})\s*(s|sec|secs|seconds?|m|min|mins|minutes?|h|hours?|d|days?|w|weeks?)(?:\s+ago)?")
 _DAY = lazy_pattern(r"(today|yesterday|(?:last\s+)?(?:mon|tues|wednes|thurs|fri|satur|sun)day)(?:\s+(?:at\s+)?(\S+))?")
 _WEEK = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
 _FORMS = ("%Y-%m-%d %H:%M:%S", "%Y-%m-%dT%H:%M:%S", "%Y-%m-%d %H:%M", "%Y-%m-%dT%H:%M", "%Y-%m-%d")
@@ -61,7 +59,6 @@ def _local(text: str, form: str) -> int | None:
         return None
 
 
-# ---- clocks ----------------------------------------------------------------------------------------------------------
 # How far the clocks of two machines may be apart, and saying it.
 
 

@@ -41,99 +41,228 @@ def op(kind: str, xml: str | None = None, **fields: object) -> dict[str, object]
 CASES: dict[str, tuple[str, list[dict[str, object]]]] = {
     "create": ("empty", [op("create", PRIMITIVE.format("a"), section="resources")]),
     "create twice": ("empty", [op("create", PRIMITIVE.format("a"), section="resources")] * 2),
-    "create without a section": ("small", [op("create", PRIMITIVE.format("a")), op("create", '<primitive id="r1" description="d"/>')]),
+    "create without a section": (
+        "small",
+        [op("create", PRIMITIVE.format("a")), op("create", '<primitive id="r1" description="d"/>')],
+    ),
     "create a section's children": (
-        "small", [op("create", f"<resources>{PRIMITIVE.format('a')}{PRIMITIVE.format('b')}</resources>", section="resources"),
-                  op("create", f"<resources>{PRIMITIVE.format('c')}{PRIMITIVE.format('b')}</resources>", section="resources")]),
+        "small",
+        [
+            op("create", f"<resources>{PRIMITIVE.format('a')}{PRIMITIVE.format('b')}</resources>", section="resources"),
+            op("create", f"<resources>{PRIMITIVE.format('c')}{PRIMITIVE.format('b')}</resources>", section="resources"),
+        ],
+    ),
     "create what the schema refuses": (
-        "small", [op("create", '<primitive id="a" class="ocf" type="Dummy"/>', section="resources"),
-                  op("create", "<foo/>", section="resources"),
-                  op("create", '<rsc_location id="l2" rsc="nothing" node="n1" score="1"/>', section="constraints"),
-                  op("create", '<rsc_location id="r1" rsc="r1" node="n1" score="1"/>', section="constraints"),
-                  op("create", '<rsc_location id="l2" rsc="r1" node="n1" score="much"/>', section="constraints")]),
+        "small",
+        [
+            op("create", '<primitive id="a" class="ocf" type="Dummy"/>', section="resources"),
+            op("create", "<foo/>", section="resources"),
+            op("create", '<rsc_location id="l2" rsc="nothing" node="n1" score="1"/>', section="constraints"),
+            op("create", '<rsc_location id="r1" rsc="r1" node="n1" score="1"/>', section="constraints"),
+            op("create", '<rsc_location id="l2" rsc="r1" node="n1" score="much"/>', section="constraints"),
+        ],
+    ),
     "create in the status section": (
-        "small", [op("create", '<node_state id="2" uname="n2"/>', section="status"),
-                  op("create", '<node_state id="2"><lrm id="2"/></node_state>', section="status")]),
-    "modify": ("small", [op("modify", '<primitive id="r1" description="d"/>'),
-                         op("modify", '<primitive id="r1" description="e"/>', section="resources"),
-                         op("modify", '<primitive id="r1" description="e"/>', section="resources")]),
+        "small",
+        [
+            op("create", '<node_state id="2" uname="n2"/>', section="status"),
+            op("create", '<node_state id="2"><lrm id="2"/></node_state>', section="status"),
+        ],
+    ),
+    "modify": (
+        "small",
+        [
+            op("modify", '<primitive id="r1" description="d"/>'),
+            op("modify", '<primitive id="r1" description="e"/>', section="resources"),
+            op("modify", '<primitive id="r1" description="e"/>', section="resources"),
+        ],
+    ),
     "modify adds children": (
-        "small", [op("modify", '<primitive id="r2"><meta_attributes id="r2-m"><nvpair id="r2-m-x" name="x" value="1"/>'
-                               "</meta_attributes></primitive>"),
-                  op("modify", '<primitive id="r2"><meta_attributes id="r2-m"><nvpair id="r2-m-x" value="2"/>'
-                               '<nvpair id="r2-m-y" name="y" value="2"/></meta_attributes></primitive>')]),
-    "modify deep": ("small", [op("modify", '<nvpair id="r1-m-x" value="7"/>'),
-                              op("modify", '<op id="r1-mon" timeout="30s"/>', section="resources")]),
+        "small",
+        [
+            op(
+                "modify",
+                '<primitive id="r2"><meta_attributes id="r2-m"><nvpair id="r2-m-x" name="x" value="1"/>'
+                "</meta_attributes></primitive>",
+            ),
+            op(
+                "modify",
+                '<primitive id="r2"><meta_attributes id="r2-m"><nvpair id="r2-m-x" value="2"/>'
+                '<nvpair id="r2-m-y" name="y" value="2"/></meta_attributes></primitive>',
+            ),
+        ],
+    ),
+    "modify deep": (
+        "small",
+        [
+            op("modify", '<nvpair id="r1-m-x" value="7"/>'),
+            op("modify", '<op id="r1-mon" timeout="30s"/>', section="resources"),
+        ],
+    ),
     "modify scores": (
-        "small", [op("modify", '<nvpair id="r1-m-x" value="value++"/>'), op("modify", '<nvpair id="r1-m-x" value="value+=5"/>'),
-                  op("modify", '<nvpair id="r1-m-x" value="value+=-3"/>'),
-                  op("modify", '<nvpair id="r1-m-x" value="value+=INFINITY"/>'),
-                  op("modify", '<nvpair id="r1-m-x" value="value+=1"/>'),
-                  op("modify", '<nvpair id="r1-m-x" value="-INFINITY"/>'),
-                  op("modify", '<nvpair id="r1-m-x" value="value++"/>'),
-                  op("modify", '<nvpair id="r1-m-x" value="word"/>'), op("modify", '<nvpair id="r1-m-x" value="value++"/>')]),
+        "small",
+        [
+            op("modify", '<nvpair id="r1-m-x" value="value++"/>'),
+            op("modify", '<nvpair id="r1-m-x" value="value+=5"/>'),
+            op("modify", '<nvpair id="r1-m-x" value="value+=-3"/>'),
+            op("modify", '<nvpair id="r1-m-x" value="value+=INFINITY"/>'),
+            op("modify", '<nvpair id="r1-m-x" value="value+=1"/>'),
+            op("modify", '<nvpair id="r1-m-x" value="-INFINITY"/>'),
+            op("modify", '<nvpair id="r1-m-x" value="value++"/>'),
+            op("modify", '<nvpair id="r1-m-x" value="word"/>'),
+            op("modify", '<nvpair id="r1-m-x" value="value++"/>'),
+        ],
+    ),
     "modify what is not there": (
-        "small", [op("modify", '<primitive id="zz" description="d"/>', section="resources"), op("modify", '<nvpair id="zz" value="d"/>'),
-                  op("modify", "<nodes/>", section="resources")]),
+        "small",
+        [
+            op("modify", '<primitive id="zz" description="d"/>', section="resources"),
+            op("modify", '<nvpair id="zz" value="d"/>'),
+            op("modify", "<nodes/>", section="resources"),
+        ],
+    ),
     "modify creates in status": (
-        "small", [op("modify", '<node_state id="2" uname="n2"/>', section="status", allow_create=True),
-                  op("modify", '<node_state id="2"><transient_attributes id="2"><instance_attributes id="status-2">'
-                               '<nvpair id="status-2-a" name="a" value="1"/></instance_attributes></transient_attributes></node_state>',
-                     section="status")]),
+        "small",
+        [
+            op("modify", '<node_state id="2" uname="n2"/>', section="status", allow_create=True),
+            op(
+                "modify",
+                '<node_state id="2"><transient_attributes id="2"><instance_attributes id="status-2">'
+                '<nvpair id="status-2-a" name="a" value="1"/></instance_attributes></transient_attributes></node_state>',
+                section="status",
+            ),
+        ],
+    ),
     "modify creates nothing invalid": (
-        "small", [op("modify", '<primitive id="a" class="ocf"/>', section="resources", allow_create=True)]),
+        "small",
+        [op("modify", '<primitive id="a" class="ocf"/>', section="resources", allow_create=True)],
+    ),
     "modify the root": (
-        "small", [op("modify", '<cib admin_epoch="admin_epoch++"/>'), op("modify", '<cib epoch="1"/>'), op("modify", '<cib foo="1"/>'),
-                  op("modify", '<cib epoch="20" num_updates="5"/>'), op("modify", '<cib have-quorum="1"/>')]),
+        "small",
+        [
+            op("modify", '<cib admin_epoch="admin_epoch++"/>'),
+            op("modify", '<cib epoch="1"/>'),
+            op("modify", '<cib foo="1"/>'),
+            op("modify", '<cib epoch="20" num_updates="5"/>'),
+            op("modify", '<cib have-quorum="1"/>'),
+        ],
+    ),
     "modify sections": (
-        "small", [op("modify", '<configuration><op_defaults><meta_attributes id="od"/></op_defaults></configuration>', section="configuration"),
-                  op("modify", '<configuration><rsc_defaults><meta_attributes id="rd"/></rsc_defaults></configuration>'),
-                  op("modify", '<crm_config><cluster_property_set id="cib-bootstrap-options"><nvpair id="opt-b" name="b" value="1"/>'
-                               "</cluster_property_set></crm_config>", section="crm_config")]),
+        "small",
+        [
+            op(
+                "modify",
+                '<configuration><op_defaults><meta_attributes id="od"/></op_defaults></configuration>',
+                section="configuration",
+            ),
+            op("modify", '<configuration><rsc_defaults><meta_attributes id="rd"/></rsc_defaults></configuration>'),
+            op(
+                "modify",
+                '<crm_config><cluster_property_set id="cib-bootstrap-options"><nvpair id="opt-b" name="b" value="1"/>'
+                "</cluster_property_set></crm_config>",
+                section="crm_config",
+            ),
+        ],
+    ),
     "modify by XPath": (
-        "small", [op("modify", '<primitive id="r1" description="x"/>', xpath="//primitive[@id='r1']"),
-                  op("modify", '<primitive id="r2" description="x"/>', xpath="//primitive[@id='r1']"),
-                  op("modify", '<primitive id="r1" description="y"/>', xpath="//resources"),
-                  op("modify", '<primitive description="y"/>', xpath="//primitive"),
-                  op("modify", '<nvpair id="r1-m-x" value="9"/>', xpath="//primitive[@id='r1']"),
-                  op("modify", '<nvpair id="new" name="q" value="9"/>', xpath="//primitive[@id='r1']", allow_create=True),
-                  op("modify", '<nvpair id="r1-m-x" value="9"/>', xpath="//nothing")]),
+        "small",
+        [
+            op("modify", '<primitive id="r1" description="x"/>', xpath="//primitive[@id='r1']"),
+            op("modify", '<primitive id="r2" description="x"/>', xpath="//primitive[@id='r1']"),
+            op("modify", '<primitive id="r1" description="y"/>', xpath="//resources"),
+            op("modify", '<primitive description="y"/>', xpath="//primitive"),
+            op("modify", '<nvpair id="r1-m-x" value="9"/>', xpath="//primitive[@id='r1']"),
+            op("modify", '<nvpair id="new" name="q" value="9"/>', xpath="//primitive[@id='r1']", allow_create=True),
+            op("modify", '<nvpair id="r1-m-x" value="9"/>', xpath="//nothing"),
+        ],
+    ),
     "replace": (
-        "small", [op("replace", PRIMITIVE.format("r2").replace("Dummy", "Stateful")),
-                  op("replace", PRIMITIVE.format("r2").replace("Dummy", "Delay"), section="resources"),
-                  op("replace", PRIMITIVE.format("zz")), op("replace", "<nodes/>", section="resources"),
-                  op("replace", '<nodes><node id="1" uname="n1"/></nodes>', section="nodes"),
-                  op("replace", '<nodes><node id="1" uname="n1"/></nodes>', section="nodes"),
-                  op("replace", '<primitive id="r1" class="ocf" provider="heartbeat" type="Dummy"/>')]),
+        "small",
+        [
+            op("replace", PRIMITIVE.format("r2").replace("Dummy", "Stateful")),
+            op("replace", PRIMITIVE.format("r2").replace("Dummy", "Delay"), section="resources"),
+            op("replace", PRIMITIVE.format("zz")),
+            op("replace", "<nodes/>", section="resources"),
+            op("replace", '<nodes><node id="1" uname="n1"/></nodes>', section="nodes"),
+            op("replace", '<nodes><node id="1" uname="n1"/></nodes>', section="nodes"),
+            op("replace", '<primitive id="r1" class="ocf" provider="heartbeat" type="Dummy"/>'),
+        ],
+    ),
     "replace breaks a reference": ("small", [op("replace", "<resources/>", section="resources")]),
     "replace by XPath": (
-        "small", [op("replace", PRIMITIVE.format("r9"), xpath="//primitive[@id='r2']"), op("replace", PRIMITIVE.format("r8"), xpath="//nothing"),
-                  op("replace", PRIMITIVE.format("r7"), xpath="//group/primitive")]),
-    "replace all, older": ("small", [op("replace", "START small epoch=4 num_updates=9"), op("replace", "START small epoch=5 num_updates=2")]),
+        "small",
+        [
+            op("replace", PRIMITIVE.format("r9"), xpath="//primitive[@id='r2']"),
+            op("replace", PRIMITIVE.format("r8"), xpath="//nothing"),
+            op("replace", PRIMITIVE.format("r7"), xpath="//group/primitive"),
+        ],
+    ),
+    "replace all, older": (
+        "small",
+        [op("replace", "START small epoch=4 num_updates=9"), op("replace", "START small epoch=5 num_updates=2")],
+    ),
     "replace all, same": ("small", [op("replace", "START small epoch=5 num_updates=3")]),
-    "replace all, newer": ("small", [op("replace", "START small epoch=6 num_updates=9"), op("replace", "START empty epoch=99 num_updates=7")]),
-    "replace a section from all": ("empty", [op("replace", "START small epoch=5 num_updates=3", section="resources"),
-                                             op("replace", "START small epoch=5 num_updates=3", section="configuration")]),
+    "replace all, newer": (
+        "small",
+        [op("replace", "START small epoch=6 num_updates=9"), op("replace", "START empty epoch=99 num_updates=7")],
+    ),
+    "replace a section from all": (
+        "empty",
+        [
+            op("replace", "START small epoch=5 num_updates=3", section="resources"),
+            op("replace", "START small epoch=5 num_updates=3", section="configuration"),
+        ],
+    ),
     "delete": (
-        "small", [op("delete", '<nvpair id="nothing"/>'), op("delete", '<nvpair id="r1-m-x" value="other"/>'),
-                  op("delete", '<nvpair id="r1-m-x" value="1"/>'), op("delete", '<primitive id="r1"/>', section="resources"),
-                  op("delete", '<rsc_location id="l1"/>', section="constraints"), op("delete", '<primitive id="r1"/>', section="resources"),
-                  op("delete", '<resources><primitive id="r2"/></resources>', section="resources"),
-                  op("delete", '<primitive id="r3"/>'), op("delete", '<node_state uname="n1"/>', section="status")]),
+        "small",
+        [
+            op("delete", '<nvpair id="nothing"/>'),
+            op("delete", '<nvpair id="r1-m-x" value="other"/>'),
+            op("delete", '<nvpair id="r1-m-x" value="1"/>'),
+            op("delete", '<primitive id="r1"/>', section="resources"),
+            op("delete", '<rsc_location id="l1"/>', section="constraints"),
+            op("delete", '<primitive id="r1"/>', section="resources"),
+            op("delete", '<resources><primitive id="r2"/></resources>', section="resources"),
+            op("delete", '<primitive id="r3"/>'),
+            op("delete", '<node_state uname="n1"/>', section="status"),
+        ],
+    ),
     "delete a section": ("small", [op("delete", "<resources/>"), op("delete", "<status/>", section="status")]),
     "delete by XPath": (
-        "small", [op("delete", xpath="//nvpair[@name='priority']"), op("delete", xpath="//nvpair[@name='priority']"),
-                  op("delete", xpath="//op/@id"), op("delete", xpath="//node"), op("delete-all", xpath="//node", force=True),
-                  op("delete-all", xpath="//nothing", force=True)]),
+        "small",
+        [
+            op("delete", xpath="//nvpair[@name='priority']"),
+            op("delete", xpath="//nvpair[@name='priority']"),
+            op("delete", xpath="//op/@id"),
+            op("delete", xpath="//node"),
+            op("delete-all", xpath="//node", force=True),
+            op("delete-all", xpath="//nothing", force=True),
+        ],
+    ),
     "bump": ("small", [op("bump"), op("bump")]),
     "erase": ("small", [op("erase"), op("erase", force=True)]),
     "upgrade": ("small", [op("upgrade", force=True)]),
     "create by XPath": ("small", [op("create", '<node id="3" uname="n3"/>', xpath="//nodes")]),
-    "comments": ("small", [op("modify", '<primitive id="r2"><!-- why --></primitive>'), op("modify", '<primitive id="r2"><!-- why --></primitive>')]),
-}  # fmt: skip
+    "comments": (
+        "small",
+        [
+            op("modify", '<primitive id="r2"><!-- why --></primitive>'),
+            op("modify", '<primitive id="r2"><!-- why --></primitive>'),
+        ],
+    ),
+}
 
-FLAGS = {"create": "--create", "modify": "--modify", "replace": "--replace", "delete": "--delete", "delete-all": "--delete-all",
-         "bump": "--bump", "erase": "--erase", "upgrade": "--upgrade", "patch": "--patch"}  # fmt: skip
+FLAGS = {
+    "create": "--create",
+    "modify": "--modify",
+    "replace": "--replace",
+    "delete": "--delete",
+    "delete-all": "--delete-all",
+    "bump": "--bump",
+    "erase": "--erase",
+    "upgrade": "--upgrade",
+    "patch": "--patch",
+}
 
 
 def expand(xml: str | None) -> str | None:

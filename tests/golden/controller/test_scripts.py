@@ -81,8 +81,6 @@ class Script:
         else:
             self.node = words[0]
 
-    # ---- events -----------------------------------------------------------------------------------------------------
-
     def do_presence(self, rig: ControllerRig, words: list[str]) -> None:
         rig.presence(**dict(word.split("=") for word in words))
         rig.situation()
@@ -132,7 +130,9 @@ class Script:
             made = event(number, what, *names, **attributes)
         else:
             again = "again" in names
-            made = operation(number, what, *(name for name in names if name != "again"), int(match["interval"] or 0), **attributes)
+            made = operation(
+                number, what, *(name for name in names if name != "again"), int(match["interval"] or 0), **attributes
+            )
             if again:  # as the scheduler marks what it has seen under way
                 made = rig.again(made)
         after = [int(each) for each in (match["after"] or "").split(",") if each]

@@ -26,7 +26,11 @@ def follow(machines: Machines) -> bool:
     while True:
         results = []
         for machine in MODULES:
-            lines = [line for line in machines.console(machine).read_text(errors="replace").split("\n")[:-1] if line.startswith(_MARK)]
+            lines = [
+                line
+                for line in machines.console(machine).read_text(errors="replace").split("\n")[:-1]
+                if line.startswith(_MARK)
+            ]
             for line in lines[shown[machine] :]:
                 say(line.removeprefix(_MARK))
             shown[machine] = len(lines)
@@ -55,7 +59,11 @@ def main() -> int:
         has_passed = follow(machines)
     finally:
         machines.down()
-    say("All steps have passed." if has_passed else f"A step has failed: see {' and '.join(str(machines.console(n)) for n in MODULES)}")
+    say(
+        "All steps have passed."
+        if has_passed
+        else f"A step has failed: see {' and '.join(str(machines.console(n)) for n in MODULES)}"
+    )
     return 0 if has_passed else 1
 
 

@@ -51,16 +51,47 @@ class Machines:
         """It stays on one processor: its kernel and its programs take turns with every system call."""
         processors = sorted(os.sched_getaffinity(0))
         words = [
-            "nsenter", f"--net=/run/netns/{self._name}", "taskset", "--cpu-list", str(processors[number % len(processors)]),
-            "unshare", "--pid", "--fork", "--kill-child", "sh", "-c", '"$@" 2>&1 | cat', "sh", str(self._folder / "kernel"),
-            "mem=700M", "root=/dev/ubda", "rw", f"ubd0={self._scratch / machine}.disk,{self._folder / 'disk'}", "con=null",
-            "con0=null,fd:1", f"uml_dir={self._scratch}", f"vec0:transport=tap,ifname={machine},mac=52:54:00:00:00:0{number}",
-            f"hostfs={self.shared}", f"lsm={MODULES[machine].lower()}", f"node={machine}", "init=/bin/sh", "--", "-c", f'"{_INIT}"',
-        ]  # fmt: skip
+            "nsenter",
+            f"--net=/run/netns/{self._name}",
+            "taskset",
+            "--cpu-list",
+            str(processors[number % len(processors)]),
+            "unshare",
+            "--pid",
+            "--fork",
+            "--kill-child",
+            "sh",
+            "-c",
+            '"$@" 2>&1 | cat',
+            "sh",
+            str(self._folder / "kernel"),
+            "mem=700M",
+            "root=/dev/ubda",
+            "rw",
+            f"ubd0={self._scratch / machine}.disk,{self._folder / 'disk'}",
+            "con=null",
+            "con0=null,fd:1",
+            f"uml_dir={self._scratch}",
+            f"vec0:transport=tap,ifname={machine},mac=52:54:00:00:00:0{number}",
+            f"hostfs={self.shared}",
+            f"lsm={MODULES[machine].lower()}",
+            f"node={machine}",
+            "init=/bin/sh",
+            "--",
+            "-c",
+            f'"{_INIT}"',
+        ]
         environment = {**os.environ, "TMPDIR": "/dev/shm"}
         with open(self.console(machine), "ab") as console:
             self._kernels.append(
-                subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=console, stderr=console, start_new_session=True, env=environment)
+                subprocess.Popen(
+                    words,
+                    stdin=subprocess.DEVNULL,
+                    stdout=console,
+                    stderr=console,
+                    start_new_session=True,
+                    env=environment,
+                )
             )
 
     def _ip(self, *commands: str) -> None:

@@ -48,8 +48,10 @@ class Client:
         self._told = tempfile.NamedTemporaryFile("w")
         self._ping = subprocess.Popen(
             ["ip", "netns", "exec", network, "ping", "-D", "-n", "-i", f"{INTERVAL_SECONDS}", address],
-            stdin=subprocess.DEVNULL, stdout=self._told, stderr=subprocess.DEVNULL,
-        )  # fmt: skip
+            stdin=subprocess.DEVNULL,
+            stdout=self._told,
+            stderr=subprocess.DEVNULL,
+        )
 
     def answers(self) -> int:
         """So far."""

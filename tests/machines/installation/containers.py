@@ -39,8 +39,6 @@ class Containers:
         self._has_network = False
         self._is_over = False
 
-    # ---- orders, as `lab` takes them --------------------------------------------------------------------------------
-
     def order(self, *words: str) -> None:
         """Raises Trouble."""
         match words:
@@ -65,10 +63,32 @@ class Containers:
         if not first:
             return 255, ""
         enter = f'echo 0 >"{self._cgroup(machine)}/typed/cgroup.procs" && exec "$@"'
-        words = ["sh", "-c", enter, "sh", "nsenter", "-t", f"{first}", "-m", "-u", "-i", "-n", "-p", "env", "-i", "HOME=/root",
-                 "PATH=/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL=C.UTF-8", "bash", "-c", f"cd\n{script}"]  # fmt: skip
+        words = [
+            "sh",
+            "-c",
+            enter,
+            "sh",
+            "nsenter",
+            "-t",
+            f"{first}",
+            "-m",
+            "-u",
+            "-i",
+            "-n",
+            "-p",
+            "env",
+            "-i",
+            "HOME=/root",
+            "PATH=/usr/sbin:/usr/bin:/sbin:/bin",
+            "LC_ALL=C.UTF-8",
+            "bash",
+            "-c",
+            f"cd\n{script}",
+        ]
         end = boottime_ns() + seconds * 1e9
-        with subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as process:
+        with subprocess.Popen(
+            words, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT
+        ) as process:
             while boottime_ns() < end:
                 try:
                     said, _ = process.communicate(timeout=1)
@@ -79,8 +99,6 @@ class Containers:
                     return (255 if process.returncode < 0 else process.returncode), said.decode(errors="replace")
             process.kill()
         raise Trouble(f"{machine} has not done in {seconds:.0f} s: {script.strip().splitlines()[0]}")
-
-    # ---- power --------------------------------------------------------------------------------------------------
 
     def _power(self, action: str, name: str) -> str:
         with self._lock:
@@ -98,16 +116,37 @@ class Containers:
         _ip("netns", "add", host)
         _ip("-n", self.name, "link", "add", name, "type", "veth", "peer", "name", "adm", "netns", host)
         _ip("-n", self.name, "link", "set", name, "master", "adm", "up")
-        _ip("-n", host, "link", "set", "adm", "address", f"52:54:00:00:00:{number:02x}")  # the same after each boot, as a card has it
+        _ip(
+            "-n", host, "link", "set", "adm", "address", f"52:54:00:00:00:{number:02x}"
+        )  # the same after each boot, as a card has it
         _ip("-n", host, "link", "set", "lo", "up")
         _ip("-n", host, "address", "add", f"10.77.0.{number}/24", "dev", "adm")
         _ip("-n", host, "link", "set", "adm", "up")
         state = self._scratch / name
         state.mkdir(exist_ok=True)
         enter = f'echo 0 >"{cgroup}/cgroup.procs" && exec "$@"'
-        words = ["sh", "-c", enter, "sh", "nsenter", f"--net=/run/netns/{host}", "unshare", "--mount", "--uts", "--ipc", "--pid",
-                 "--cgroup", "--fork", "--kill-child", f"{_BOOT}", name, f"{built()}/root", f"{state}", f"{self._packages}",
-                 f"{uuid.uuid4()}"]  # fmt: skip
+        words = [
+            "sh",
+            "-c",
+            enter,
+            "sh",
+            "nsenter",
+            f"--net=/run/netns/{host}",
+            "unshare",
+            "--mount",
+            "--uts",
+            "--ipc",
+            "--pid",
+            "--cgroup",
+            "--fork",
+            "--kill-child",
+            f"{_BOOT}",
+            name,
+            f"{built()}/root",
+            f"{state}",
+            f"{self._packages}",
+            f"{uuid.uuid4()}",
+        ]
         with open(self._scratch / f"{name}.console", "ab") as console:
             init = subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=console, stderr=subprocess.STDOUT)
         self._inits[name] = init
@@ -128,7 +167,9 @@ class Containers:
         if init is None:
             return
         cgroup = self._cgroup(name)
-        _ip("-n", self.name, "link", "delete", name)  # first: its kernel, which is the host's, would answer for what has ended
+        _ip(
+            "-n", self.name, "link", "delete", name
+        )  # first: its kernel, which is the host's, would answer for what has ended
         (cgroup / "cgroup.kill").write_text("1")
         end = boottime_ns() + _ENDING_SECONDS * 1e9
         while "populated 1" in (cgroup / "cgroup.events").read_text():
@@ -150,8 +191,6 @@ class Containers:
             return int(Path(f"/proc/{init.pid}/task/{init.pid}/children").read_text().split()[0]) if init else 0
         except (OSError, IndexError):
             return 0
-
-    # ---- network and switch ---------------------------------------------------------------------------------------
 
     def _make_network(self) -> None:
         _ip("netns", "add", self.name)

@@ -30,5 +30,13 @@ def prepare(folder: Path) -> None:
         subprocess.run(["dpkg-deb", "--raw-extract", package, f"{place}/root"], check=True)
         control = Path(place) / "root/DEBIAN/control"
         control.write_text(re.sub(r"^(Version: .*)$", r"\1+next", control.read_text(), flags=re.MULTILINE))
-        made = ["dpkg-deb", "--root-owner-group", "-Zzstd", "-z1", "--build", f"{place}/root", str(folder / NEXT / package.name)]
+        made = [
+            "dpkg-deb",
+            "--root-owner-group",
+            "-Zzstd",
+            "-z1",
+            "--build",
+            f"{place}/root",
+            str(folder / NEXT / package.name),
+        ]
         subprocess.run(made, check=True, stdout=subprocess.DEVNULL)

@@ -16,9 +16,12 @@ from .packages import FIRST
 
 ADDRESS = "10.77.0.100"
 VALUES = {
-    "n1": "c1", "n2": "c2",
-    "10.0.0.1": "10.77.0.1", "10.0.0.2": "10.77.0.2", "10.0.0.100": ADDRESS,
-}  # fmt: skip
+    "n1": "c1",
+    "n2": "c2",
+    "10.0.0.1": "10.77.0.1",
+    "10.0.0.2": "10.77.0.2",
+    "10.0.0.100": ADDRESS,
+}
 PATIENCE_SECONDS = 1800.0  # on a busy host a package takes minutes
 _LOOK_SECONDS = 0.5
 _WARNED = 1  # quorate doctor: nothing is wrong, and something could be better
@@ -49,7 +52,10 @@ class Pair:
     def start(self) -> None:
         """Raises Trouble."""
         self.machines.order("up", *CONTROLLERS)
-        until("both machines have booted", lambda: all(self.says(each, "systemctl is-system-running", "running") for each in CONTROLLERS))
+        until(
+            "both machines have booted",
+            lambda: all(self.says(each, "systemctl is-system-running", "running") for each in CONTROLLERS),
+        )
 
     def type(self, machine: str, command: str) -> str:
         """What it says there, in root's home. Raises Trouble when it fails."""
@@ -60,8 +66,6 @@ class Pair:
 
     def says(self, machine: str, command: str, text: str) -> bool:
         return text in self.machines.ask(machine, command)[1]
-
-    # ---- the page -----------------------------------------------------------------------------------------------
 
     def follow(self) -> None:
         """Raises Trouble with the first command that does not work."""
@@ -90,8 +94,6 @@ class Pair:
     def copy(self, machine: str, version: str = FIRST) -> None:
         """Only one package: the documented command names none."""
         self.type(machine, f"rm -f quorate_*.deb && cp {PACKAGES}/{version}/quorate_*.deb .")
-
-    # ---- the cluster --------------------------------------------------------------------------------------------
 
     def has_address(self, machine: str, address: str = ADDRESS) -> bool:
         return self.says(machine, f"ip -brief address show to {address}", address)

@@ -10,9 +10,11 @@ from .pair import VALUES, Pair, for_here, until
 REMOTE = "client"
 ADDRESS = "10.77.0.101"
 _VALUES = {
-    **VALUES, "web3": REMOTE, "10.0.0.13": "10.77.0.4",
+    **VALUES,
+    "web3": REMOTE,
+    "10.0.0.13": "10.77.0.4",
     "ocf:heartbeat:nginx": f"ocf:heartbeat:IPaddr2 params ip={ADDRESS} cidr_netmask=24",
-}  # fmt: skip
+}
 _DEVICE = f"crm configure primitive off-{REMOTE} stonith:fence_laboratory params port={REMOTE} pcmk_host_list={REMOTE}"
 
 

@@ -64,7 +64,10 @@ class Rounds:
 
     def remote_power(self, _: str) -> None:
         self._pair.machines.order("off", remote.REMOTE)
-        until("a cluster node serves the address", lambda: any(self._pair.has_address(each, remote.ADDRESS) for each in CONTROLLERS))
+        until(
+            "a cluster node serves the address",
+            lambda: any(self._pair.has_address(each, remote.ADDRESS) for each in CONTROLLERS),
+        )
 
     def all(self) -> Iterator[tuple[str, Callable[[str], None]]]:
         yield "`systemctl reload quorate` on the active node", self.reload

@@ -49,10 +49,14 @@ def parse_arguments(argv: Sequence[str] | None) -> argparse.Namespace:
     parser.add_argument("--seed", type=positive, default=random.randrange(1, 1_000_000))
     parser.add_argument("--episode", type=positive, default=0, help="play only the episode of this number")
     parser.add_argument("--jobs", type=positive, default=9, help="how many clusters run side by side")
-    parser.add_argument("--mutant", choices=mutated.NAMES, default="", metavar="NAME", help="run the nodes with this mutant")
+    parser.add_argument(
+        "--mutant", choices=mutated.NAMES, default="", metavar="NAME", help="run the nodes with this mutant"
+    )
     parser.add_argument("--no-deadlines", action="store_true", help="count only safety and eventual recovery")
     parser.add_argument("--verbose", action="store_true", help="print the timeline and keep the logs of every episode")
-    parser.add_argument("--logs", type=Path, default=Path(ROOT, "build", "nemesis"), help="where the logs of failed episodes go")
+    parser.add_argument(
+        "--logs", type=Path, default=Path(ROOT, "build", "nemesis"), help="where the logs of failed episodes go"
+    )
     return parser.parse_args(argv)
 
 
@@ -73,7 +77,11 @@ def format_result(result: Result) -> str:
 def main(argv: Sequence[str] | None = None) -> int:
     arguments = parse_arguments(argv)
     recipes = [RECIPES[name] for name in arguments.recipes]
-    recipes = [recipe for recipe in recipes if any(SCENARIOS[name].applies(recipe) for name in arguments.scenarios or SCENARIOS)]
+    recipes = [
+        recipe
+        for recipe in recipes
+        if any(SCENARIOS[name].applies(recipe) for name in arguments.scenarios or SCENARIOS)
+    ]
     if problem := needs() or (None if recipes else "None of these scenarios applies to these recipes."):
         print(problem, file=sys.stderr)
         return 2
@@ -101,8 +109,13 @@ def main(argv: Sequence[str] | None = None) -> int:
             stop.set()  # after an interrupt or an exception, no further episode begins
     print("", *(format_result(result) for result in results), "", sep="\n")
     faults = sum((result.faults for result in results), Counter[str]())
-    violations, errors = sum(len(result.violations) for result in results), sum(len(result.errors) for result in results)
-    report(f"seed {options.seed}: {faults.total()} faults, {violations} violations, {errors} errors\n    {format_counts(faults)}")
+    violations, errors = (
+        sum(len(result.violations) for result in results),
+        sum(len(result.errors) for result in results),
+    )
+    report(
+        f"seed {options.seed}: {faults.total()} faults, {violations} violations, {errors} errors\n    {format_counts(faults)}"
+    )
     return int(any(result.has_failed for result in results))
 
 

@@ -75,7 +75,10 @@ class Administrator:
     def restore_settings(self) -> bool:
         """Put back what the commands may have changed. Raises LaboratoryError if the cluster refuses; call it again then."""
         node = self._recipe.nodes[0]
-        properties = {Setting.FAILOVER_TIME.value: "auto", **configuration(self._recipe).properties}  # a new cluster writes "auto"
+        properties = {
+            Setting.FAILOVER_TIME.value: "auto",
+            **configuration(self._recipe).properties,
+        }  # a new cluster writes "auto"
         for setting in Setting:
             if setting in self._changed and setting not in (Setting.ARBITER, Setting.TAKEOVER):
                 line = self._command_line(Command(setting, node, properties.get(setting.value, "")))
@@ -94,7 +97,9 @@ class Administrator:
             case Setting.STANDBY if command.value:
                 return f"exec crm_attribute --node {command.value} --name standby --update on"
             case Setting.STANDBY:
-                return " && ".join(f"crm_attribute --node {node} --name standby --delete" for node in self._recipe.nodes)
+                return " && ".join(
+                    f"crm_attribute --node {node} --name standby --delete" for node in self._recipe.nodes
+                )
             case Setting.TAKEOVER:
                 return f"exec quorate takeover now {command.value}"
             case Setting.ARBITER:

@@ -105,7 +105,12 @@ def _keep_logs(cluster: Cluster, options: Options, number: int, text: str) -> st
     """Keep the logs of an episode. Return its report, with their place and the command that replays it."""
     directory = options.logs / f"{options.seed}-{cluster.recipe.name}-{number}"
     cluster.keep_logs(directory)
-    replay = {"SEED": options.seed, "RECIPES": cluster.recipe.name, "EPISODE": number, "SCENARIOS": ",".join(options.scenarios)}
+    replay = {
+        "SEED": options.seed,
+        "RECIPES": cluster.recipe.name,
+        "EPISODE": number,
+        "SCENARIOS": ",".join(options.scenarios),
+    }
     arguments = " ".join(f"{name}={value}" for name, value in {**replay, "MUTANT": options.mutant}.items() if value)
     text += f"\n  logs: {directory}\n  replay: make nemesis {arguments}"
     (directory / "timeline.txt").write_text(text + "\n")

@@ -182,7 +182,9 @@ class Cluster:
             since, boots = boottime_ns(), self._boots()
             time.sleep(1.0)
             request = self._lab.last_request()
-            return request is not None and request.answer is not None and request.began > since and boots == self._boots()
+            return (
+                request is not None and request.answer is not None and request.began > since and boots == self._boots()
+            )
 
         self._stack.until("the client is served", is_steady, RECOVERY_S)
         self._whole_since = boottime_ns()
@@ -197,7 +199,9 @@ class Cluster:
         ended = boottime_ns()
         lines = (line.split() for line in self._writes.read().splitlines())
         writes = [Write(node, int(started), int(at)) for node, started, at in lines]
-        answers = [Answer(request.answer, request.ended) for request in parse_requests(self._requests.read()) if request.answer]
+        answers = [
+            Answer(request.answer, request.ended) for request in parse_requests(self._requests.read()) if request.answer
+        ]
         shots, pauses = [], []
         for event in self._events():
             match event:
@@ -211,5 +215,13 @@ class Cluster:
                     self._notes.append((event["t"], f"{node} boots"))
                 case {"event": "switch-order", "by": by, "action": action, "plug": plug, "mode": mode}:
                     self._notes.append((event["t"], f"{by} orders the power switch: {action} {plug} ({mode})"))
-        evidence = Evidence(began=self._began, repaired=repaired, ended=ended, writes=writes, answers=answers, shots=shots, pauses=pauses)
+        evidence = Evidence(
+            began=self._began,
+            repaired=repaired,
+            ended=ended,
+            writes=writes,
+            answers=answers,
+            shots=shots,
+            pauses=pauses,
+        )
         return Played(evidence=evidence, faults=self._faults, notes=self._notes, trouble=trouble)

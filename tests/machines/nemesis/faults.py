@@ -31,7 +31,9 @@ class Injector:
     def __init__(self, lab: Laboratory, recipe: Recipe) -> None:
         self._lab, self._recipe = lab, recipe
         self.lasting: list[Fault] = []
-        self._frozen: dict[Fault, list[int]] = {}  # file descriptors of processes: the PID of one that dies may be used again
+        self._frozen: dict[
+            Fault, list[int]
+        ] = {}  # file descriptors of processes: the PID of one that dies may be used again
         self._dropped: set[tuple[str, str, str]] = set()
         self._set_switch_mode()
 
@@ -112,7 +114,9 @@ class Injector:
             Kind.HEARTBEAT_CUT: heartbeats,
             Kind.ONE_WAY_CUT: heartbeats,
             Kind.ARBITER_CUT: [(THIRD, "net0")] if THIRD in peers else [],
-            **dict.fromkeys((Kind.ISOLATION, Kind.PAUSE), [*heartbeats, *((peer, "net0") for peer in (*peers, CLIENT))]),
+            **dict.fromkeys(
+                (Kind.ISOLATION, Kind.PAUSE), [*heartbeats, *((peer, "net0") for peer in (*peers, CLIENT))]
+            ),
         }
         for peer, network in ends.get(fault.kind, ()):
             if fault.value != "in":

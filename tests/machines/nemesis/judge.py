@@ -155,7 +155,10 @@ def _check_writers(evidence: Evidence) -> Iterator[Violation]:
 
 def _is_excused(old: Run, new: Run, pauses: Sequence[Pause]) -> bool:
     """Return whether the old writer was paused with its watchdog before the new one began, and stopped in time when it woke."""
-    return any(pause.node == old.node and pause.began < new.began and old.ended <= pause.ended + WAKE_OVERLAP_NS for pause in pauses)
+    return any(
+        pause.node == old.node and pause.began < new.began and old.ended <= pause.ended + WAKE_OVERLAP_NS
+        for pause in pauses
+    )
 
 
 def _check_recovery(evidence: Evidence) -> Iterator[Violation]:
@@ -170,21 +173,31 @@ def _check_spared(evidence: Evidence, node: str) -> Iterator[Violation]:
         rule = Rule.WRONG_NODE_FENCED if shot.is_fencing else Rule.INTERRUPTED
         yield Violation(rule, shot.at, f"{node} was healthy and served, and was shot by {shot.by}")
         return
-    began, ended = max(_gaps([write.at for write in evidence.writes if write.node == node], evidence), key=lambda gap: gap[1] - gap[0])
+    began, ended = max(
+        _gaps([write.at for write in evidence.writes if write.node == node], evidence), key=lambda gap: gap[1] - gap[0]
+    )
     if ended - began > INTERRUPTION_NS:
-        yield Violation(Rule.INTERRUPTED, began, f"{node} should have served without a pause, and stopped for {_seconds(ended - began)}")
+        yield Violation(
+            Rule.INTERRUPTED,
+            began,
+            f"{node} should have served without a pause, and stopped for {_seconds(ended - began)}",
+        )
 
 
 def _check_outage(evidence: Evidence, limit_s: float) -> Iterator[Violation]:
     began, ended = longest_outage(evidence)
     if ended - began > limit_s * SECOND:
-        yield Violation(Rule.LATE, began, f"the client waited {_seconds(ended - began)}, and the recipe promises {limit_s:g} s")
+        yield Violation(
+            Rule.LATE, began, f"the client waited {_seconds(ended - began)}, and the recipe promises {limit_s:g} s"
+        )
 
 
 def _check_one_loser(evidence: Evidence) -> Iterator[Violation]:
     fencings = [shot for shot in evidence.shots if shot.is_fencing]
     if revenge := next((shot for shot in fencings if shot.node != fencings[0].node), None):
-        yield Violation(Rule.FENCING_LOOP, revenge.at, f"the nodes fenced each other: {' '.join(shot.node for shot in fencings)}")
+        yield Violation(
+            Rule.FENCING_LOOP, revenge.at, f"the nodes fenced each other: {' '.join(shot.node for shot in fencings)}"
+        )
 
 
 def _seconds(duration_ns: int) -> str:

@@ -38,7 +38,11 @@ LOCK_PORTS = (lock_cluster.PORT, lock_cluster.PORT + 10)
 # The option that says where an arbiter is, with its two values.
 PLACES = {"lock": ("url", tuple(f"https://{PLACE}:{port}" for port in LOCK_PORTS)), "disk": ("device", DISKS)}
 _OPTIONS = {
-    "lock": {"url": PLACES["lock"][1][0], "server_ca": lock_cluster.CERTIFICATE, "token_file": "/etc/quorate/arbiter.token"},
+    "lock": {
+        "url": PLACES["lock"][1][0],
+        "server_ca": lock_cluster.CERTIFICATE,
+        "token_file": "/etc/quorate/arbiter.token",
+    },
     "disk": {"device": DISKS[0]},
     "reference": {"addresses": PLACE},
 }
@@ -56,7 +60,10 @@ def plan_lab(recipe: Recipe, mutant: str = "") -> Plan:
         text, mode = shared["/etc/quorate/arbiter.toml"]
         for port in LOCK_PORTS:
             path = f"/etc/quorate/arbiter-{port}.toml"
-            files[path] = (f'state_dir = "/var/lib/locks-{port}"\n' + text.replace(f"port = {LOCK_PORTS[0]}", f"port = {port}"), mode)
+            files[path] = (
+                f'state_dir = "/var/lib/locks-{port}"\n' + text.replace(f"port = {LOCK_PORTS[0]}", f"port = {port}"),
+                mode,
+            )
             third_boot.append(python.module("quorate.third_party.lock_service.command", "run", "--config", path))
     elif recipe.voter == "witness":
         _, node_files = third_party.witness_files()
@@ -114,7 +121,9 @@ def _share(lab: Laboratory, recipe: Recipe, path: str, size: int) -> Path:
 
 def _settings(recipe: Recipe, text: str) -> str:
     defence = recipe.defence
-    quorum = f"wait_for_all = {str(defence.wait_for_all).lower()}\nauto_tie_breaker = {str(defence.tie_breaker).lower()}"
+    quorum = (
+        f"wait_for_all = {str(defence.wait_for_all).lower()}\nauto_tie_breaker = {str(defence.tie_breaker).lower()}"
+    )
     text = text.replace("wait_for_all = false", quorum)
     if defence.watchdog:
         text += f'[watchdog]\ndevice = "{WATCHDOG}"\ntimeout_ms = {WATCHDOG_MS}\n'
@@ -126,7 +135,11 @@ def _arbiter_table(arbiter: Arbiter) -> str:
     if arbiter.kind == "witness":
         return third_party.WITNESS
     default = Arbiter(name="", kind="")
-    keys = [key for key in ("name", "kind", "hold", "interval_ms", "timeout_ms") if getattr(arbiter, key) != getattr(default, key)]
+    keys = [
+        key
+        for key in ("name", "kind", "hold", "interval_ms", "timeout_ms")
+        if getattr(arbiter, key) != getattr(default, key)
+    ]
     options = {**arbiter.options, **_OPTIONS.get(arbiter.kind, {})}
     lines = ["[[arbiters]]", *(f"{key} = {json.dumps(getattr(arbiter, key))}" for key in keys), "[arbiters.options]"]
     return "\n".join([*lines, *(f"{key} = {json.dumps(value)}" for key, value in options.items())]) + "\n"
@@ -135,6 +148,11 @@ def _arbiter_table(arbiter: Arbiter) -> str:
 def _service_files() -> Files:
     script = (INSIDE / "service.sh").read_text()
     writer = shlex.join(python.file(str(INSIDE / "writer.py")))
-    for name, value in {"ADDRESS": FLOATING, "WRITER": writer, "SHARED_FILE": SHARED_FILE, "STOP_DELAY": STOP_DELAY}.items():
+    for name, value in {
+        "ADDRESS": FLOATING,
+        "WRITER": writer,
+        "SHARED_FILE": SHARED_FILE,
+        "STOP_DELAY": STOP_DELAY,
+    }.items():
         script = script.replace(f"@{name}@", value)
     return {f"/etc/init.d/{SERVICE}": (script, 0o755), STOP_DELAY: ("", 0o644)}

@@ -54,7 +54,9 @@ class Recipe(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def voter(self) -> str:
         """The kind of the arbiter that votes, or "" if there is none."""
-        return next((arbiter.kind for arbiter in self.defence.arbiters if arbiter.kind in ("lock", "disk", "witness")), "")
+        return next(
+            (arbiter.kind for arbiter in self.defence.arbiters if arbiter.kind in ("lock", "disk", "witness")), ""
+        )
 
     @property
     def has_third_machine(self) -> bool:
@@ -68,7 +70,11 @@ class Recipe(msgspec.Struct, frozen=True, kw_only=True):
 
 def documented_outcomes() -> dict[str, dict[str, str]]:
     """Return the manual's table: recipe -> situation -> which node serves, and after what time."""
-    rows = [line.strip("| ").split(" | ") for line in MANUAL.read_text().splitlines() if re.match(r"\| (Defence |`[a-z-]+`: )", line)]
+    rows = [
+        line.strip("| ").split(" | ")
+        for line in MANUAL.read_text().splitlines()
+        if re.match(r"\| (Defence |`[a-z-]+`: )", line)
+    ]
     return {row[0].split("`")[1]: dict(zip(rows[0], row, strict=True)) for row in rows if row[0].startswith("`")}
 
 
@@ -86,7 +92,9 @@ def _fenced(name: str) -> Recipe:
 
 
 def _waiting(defence: Defence, seconds: float = WATCHDOG_FAILOVER_S) -> Recipe:
-    return Recipe(name=defence.name, defence=defence, power_cut_s=seconds, isolation_s=seconds, has_dead_switch=defence.stonith)
+    return Recipe(
+        name=defence.name, defence=defence, power_cut_s=seconds, isolation_s=seconds, has_dead_switch=defence.stonith
+    )
 
 
 # Those with the longest episodes come first, so that the end of a run does not wait for them.
@@ -96,9 +104,23 @@ RECIPES = {
         _waiting(SIMULATED["disk-lapse"], DISK_FAILOVER_S),
         _waiting(SIMULATED["lock-lapse"]),
         _waiting(SIMULATED["lock-eager"]),
-        _waiting(Defence(name="lock-bare", text="lock service only", arbiters=SIMULATED["lock"].arbiters, stonith=False)),
-        _waiting(Defence(name="three-lapse", text="three nodes, watchdog, no fence device", stonith=False, watchdog=True, sizes=(3,))),
-        _waiting(Defence(name="three-dead-switch", text="three nodes, watchdog, a silent fence device", watchdog=True, sizes=(3,))),
+        _waiting(
+            Defence(name="lock-bare", text="lock service only", arbiters=SIMULATED["lock"].arbiters, stonith=False)
+        ),
+        _waiting(
+            Defence(
+                name="three-lapse",
+                text="three nodes, watchdog, no fence device",
+                stonith=False,
+                watchdog=True,
+                sizes=(3,),
+            )
+        ),
+        _waiting(
+            Defence(
+                name="three-dead-switch", text="three nodes, watchdog, a silent fence device", watchdog=True, sizes=(3,)
+            )
+        ),
         _fenced("lock-delay"),
         _fenced("delay"),
         _fenced("lock-held"),

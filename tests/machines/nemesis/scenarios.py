@@ -78,7 +78,9 @@ class Scenario(msgspec.Struct, frozen=True):
 SCENARIOS: dict[str, Scenario] = {}
 
 
-def scenario(applies: Callable[[Recipe], bool] = lambda recipe: True, times: int = 1) -> Callable[[Callable[[Episode], None]], None]:
+def scenario(
+    applies: Callable[[Recipe], bool] = lambda recipe: True, times: int = 1
+) -> Callable[[Callable[[Episode], None]], None]:
     def register(write: Callable[[Episode], None]) -> None:
         SCENARIOS[write.__name__.replace("_", "-")] = Scenario(write, applies, times)
 
@@ -106,9 +108,6 @@ def _waits(recipe: Recipe) -> bool:
 
 def _has_reachable_arbiter(recipe: Recipe) -> bool:
     return bool(recipe.voter) or recipe.has_third_machine
-
-
-# ---- the columns of the manual's table -------------------------------------------------------------------------------
 
 
 @scenario()
@@ -171,9 +170,6 @@ def blackout(episode: Episode) -> None:
     episode.wait(0, 8)
     episode.repair(cuts[episode.standby])
     episode.await_failover()
-
-
-# ---- schedules that have given two owners, or have shot the wrong node ----------------------------------------------
 
 
 @scenario(_waits, times=2)
@@ -287,7 +283,9 @@ def arbiter_moves(episode: Episode) -> None:
     episode.type(Setting.ARBITER, episode.active)
     episode.steps += [Wait(COMMAND_S, Until.QUESTION), *confirmation]
     episode.promise = Promise(has_one_loser=True)
-    episode.await_failover(extra_s=24)  # the loser boots, asks the old arbiter, and waits for dc-deadtime before it fences
+    episode.await_failover(
+        extra_s=24
+    )  # the loser boots, asks the old arbiter, and waits for dc-deadtime before it fences
 
 
 @scenario()
@@ -303,13 +301,12 @@ def pause(episode: Episode) -> None:
 def hung_and_cut(episode: Episode) -> None:
     """A daemon of the active node hangs or is killed, and the node is cut off, so that it cannot stop its service in the usual way."""
     episode.maybe_slow_stop()
-    episode.inject(episode.rng.choice((Kind.FREEZE, Kind.KILL)), episode.active, episode.rng.choice(daemons(episode.recipe)))
+    episode.inject(
+        episode.rng.choice((Kind.FREEZE, Kind.KILL)), episode.active, episode.rng.choice(daemons(episode.recipe))
+    )
     episode.wait(0, 2)
     episode.inject(episode.rng.choice((Kind.ISOLATION, Kind.CABLES_PULLED)), episode.active)
     episode.await_failover()
-
-
-# ---- everything at random --------------------------------------------------------------------------------------------
 
 
 @scenario(times=3)

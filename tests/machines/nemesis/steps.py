@@ -12,7 +12,9 @@ class Kind(enum.Enum):
 
     POWER_CUT = "power-cut"
     CABLES_PULLED = "cables-pulled"  # all interfaces lose their carrier
-    ISOLATION = "isolation"  # all networks drop everything, the carrier stays, and a quorum disk refuses the node's writes
+    ISOLATION = (
+        "isolation"  # all networks drop everything, the carrier stays, and a quorum disk refuses the node's writes
+    )
     HEARTBEAT_CUT = "heartbeat-cut"
     ONE_WAY_CUT = "one-way-cut"  # "out": the node's heartbeats are lost; "in": those of the others are
     ARBITER_CUT = "arbiter-cut"  # the node does not reach the third machine, or the quorum disk refuses its writes
@@ -74,7 +76,9 @@ class Until(enum.Enum):
     SERVED = "served"  # the client gets answers from one of the nodes of the wait
     COMMANDS_ENDED = "commands-ended"
     QUESTION = "question"  # `quorate arbiter change` has made its checks
-    FENCE_ATTEMPT = "fence-attempt"  # the power switch has got two orders in this episode: a failing attempt calls the agent twice
+    FENCE_ATTEMPT = (
+        "fence-attempt"  # the power switch has got two orders in this episode: a failing attempt calls the agent twice
+    )
 
 
 class Wait(msgspec.Struct, frozen=True):
@@ -101,4 +105,6 @@ def format_step(step: Step) -> str:
         case Confirm():
             return "the command is confirmed"
         case Wait(seconds, until, nodes):
-            return f"wait {seconds:.1f} s" + ("" if until is Until.TIME else f" or until {until.value} {' '.join(nodes)}".rstrip())
+            return f"wait {seconds:.1f} s" + (
+                "" if until is Until.TIME else f" or until {until.value} {' '.join(nodes)}".rstrip()
+            )

@@ -87,10 +87,14 @@ def pauses(rounds: Sequence[Round]) -> list[str]:
 def run(cluster: Cluster, count: int, seed: int, rate: int, until: int | None) -> Verdict:
     """No fault strikes after `until`. The disks and logs of a cluster that has broken a promise are kept. Raises LaboratoryError,
     StackError if it cannot be made."""
-    chance = random.Random(f"{seed} {cluster.version} {cluster.synchronous}")  # with etcd the same faults as with the store
+    chance = random.Random(
+        f"{seed} {cluster.version} {cluster.synchronous}"
+    )  # with etcd the same faults as with the store
     rounds: list[Round] = []
     trouble = ""
-    with Laboratory(plan(cluster.patroni, synchronous=cluster.synchronous, with_etcd=cluster.with_etcd, rate=rate)) as lab:
+    with Laboratory(
+        plan(cluster.patroni, synchronous=cluster.synchronous, with_etcd=cluster.with_etcd, rate=rate)
+    ) as lab:
         say(f"{cluster.title} begins in {lab.directory}")
         databases = Databases(lab, synchronous=cluster.synchronous, with_etcd=cluster.with_etcd)
         try:
@@ -101,12 +105,19 @@ def run(cluster: Cluster, count: int, seed: int, rate: int, until: int | None) -
                 if until is not None and clock.now() > until:
                     break
                 rounds.append(databases.strike(fault, "" if cluster.with_etcd else fencing, chance))
-                say(f"{time.strftime('%H:%M:%S')} load {os.getloadavg()[0]:.0f} {cluster.title} {number}/{2 * count} {rounds[-1].line()}")
+                say(
+                    f"{time.strftime('%H:%M:%S')} load {os.getloadavg()[0]:.0f} {cluster.title} {number}/{2 * count} {rounds[-1].line()}"
+                )
             lost = len(databases.lost())
         except (Trouble, LaboratoryError, StackError) as error:
             lost, trouble = sum(each.lost for each in rounds), str(error)
         found = Verdict(
-            cluster=cluster, rounds=rounds, lost=lost, written=len(databases.commits()), doubles=len(databases.doubles()), trouble=trouble
+            cluster=cluster,
+            rounds=rounds,
+            lost=lost,
+            written=len(databases.commits()),
+            doubles=len(databases.doubles()),
+            trouble=trouble,
         )
         say("\n".join(found.lines()))
         if not found.is_good:
@@ -133,18 +144,30 @@ def main() -> int:
     until = None if chosen.minutes is None else clock.now() + chosen.minutes * 60 * SECOND
     try:
         clusters = [
-            Cluster(version=version, patroni=programs.install(version, with_etcd=store == "etcd"), synchronous=mode == "sync",
-                    with_etcd=store == "etcd")
-            for store in chosen.stores.split(",") for version in chosen.patroni.split(",") for mode in chosen.modes.split(",")
-        ]  # fmt: skip
+            Cluster(
+                version=version,
+                patroni=programs.install(version, with_etcd=store == "etcd"),
+                synchronous=mode == "sync",
+                with_etcd=store == "etcd",
+            )
+            for store in chosen.stores.split(",")
+            for version in chosen.patroni.split(",")
+            for mode in chosen.modes.split(",")
+        ]
         with ThreadPoolExecutor(chosen.together) as threads:
-            found = list(threads.map(lambda cluster: run(cluster, chosen.rounds, chosen.seed, chosen.rate, until), clusters))
+            found = list(
+                threads.map(lambda cluster: run(cluster, chosen.rounds, chosen.seed, chosen.rate, until), clusters)
+            )
     except (programs.Missing, LaboratoryError, StackError) as trouble:
         say(f"patroni: {trouble}")
         return 1
     for with_etcd, synchronous in sorted({(each.with_etcd, each.synchronous) for each in clusters}):
-        say(f"{'Two etcd members' if with_etcd else 'The store'}, {'with' if synchronous else 'without'} synchronous_mode:")
-        alike = [each for each in found if (each.cluster.with_etcd, each.cluster.synchronous) == (with_etcd, synchronous)]
+        say(
+            f"{'Two etcd members' if with_etcd else 'The store'}, {'with' if synchronous else 'without'} synchronous_mode:"
+        )
+        alike = [
+            each for each in found if (each.cluster.with_etcd, each.cluster.synchronous) == (with_etcd, synchronous)
+        ]
         say("\n".join(pauses([one for each in alike for one in each.rounds])))
     return 0 if all(each.is_good for each in found) else 1
 

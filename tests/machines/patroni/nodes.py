@@ -18,10 +18,12 @@ WRITTEN = "/var/log/written"
 HERE = Path(__file__).resolve().parent
 STORE = '\n[store]\nnodes = ["n1", "n2"]\nlisten = "127.0.0.1:2379"\n'
 _PARAMETERS = {
-    "fsync": "off", "shared_buffers": "16MB", "max_connections": 30,
+    "fsync": "off",
+    "shared_buffers": "16MB",
+    "max_connections": 30,
     "checkpoint_timeout": "30s",  # a crashed database recovers soon
     "wal_sender_timeout": "5s",  # as docs/patroni.md has it
-}  # fmt: skip
+}
 TIMES = {"ttl": 20, "loop_wait": 2, "retry_timeout": 5}
 
 _DATABASE = """\
@@ -59,10 +61,16 @@ def plan(patroni: str, *, synchronous: bool, with_etcd: bool, rate: int) -> Plan
         "/etc/laboratory/database": (_DATABASE.replace("{patroni}", patroni), 0o755),
         "/etc/laboratory/load": (_LOAD.replace("{rate}", str(rate)), 0o755),
     }
-    boot = (("/etc/laboratory/database",), ("/usr/bin/python3", f"{HERE}/writer.py", WRITTEN), ("/etc/laboratory/load",))
+    boot = (
+        ("/etc/laboratory/database",),
+        ("/usr/bin/python3", f"{HERE}/writer.py", WRITTEN),
+        ("/etc/laboratory/load",),
+    )
     node_files, node_boot = {}, {}
     for node in NODES:
-        node_files[node] = {"/etc/patroni/config.yml": (json.dumps(_configuration(made, node, synchronous, with_etcd), indent=1), 0o644)}
+        node_files[node] = {
+            "/etc/patroni/config.yml": (json.dumps(_configuration(made, node, synchronous, with_etcd), indent=1), 0o644)
+        }
         node_boot[node] = ((_etcd(made, node),) if with_etcd else made.boot) + boot
     environment = {**made.environment, "PATH": f"{postgres()}:{made.environment['PATH']}"}
     return dataclasses.replace(made, files=files, node_files=node_files, node_boot=node_boot, environment=environment)
@@ -102,8 +110,21 @@ def _configuration(plan: Plan, node: str, synchronous: bool, with_etcd: bool) ->
 def _etcd(plan: Plan, node: str) -> tuple[str, ...]:
     urls = {each: f"http://{plan.address(each)}" for each in NODES}
     return (
-        str(ETCD), "--name", node, "--data-dir", "/var/lib/etcd-laboratory", "--initial-cluster-state", "new",
-        "--listen-client-urls", f"{urls[node]}:2379", "--advertise-client-urls", f"{urls[node]}:2379",
-        "--listen-peer-urls", f"{urls[node]}:2380", "--initial-advertise-peer-urls", f"{urls[node]}:2380",
-        "--initial-cluster", ",".join(f"{name}={url}:2380" for name, url in urls.items()),
-    )  # fmt: skip
+        str(ETCD),
+        "--name",
+        node,
+        "--data-dir",
+        "/var/lib/etcd-laboratory",
+        "--initial-cluster-state",
+        "new",
+        "--listen-client-urls",
+        f"{urls[node]}:2379",
+        "--advertise-client-urls",
+        f"{urls[node]}:2379",
+        "--listen-peer-urls",
+        f"{urls[node]}:2380",
+        "--initial-advertise-peer-urls",
+        f"{urls[node]}:2380",
+        "--initial-cluster",
+        ",".join(f"{name}={url}:2380" for name, url in urls.items()),
+    )

@@ -34,7 +34,11 @@ crm configure primitive pg-address IPaddr2 params ip={FLOATING} cidr_netmask=24 
 crm configure location pg-address-at-primary pg-address rule -inf: not_defined service-demo-leader"""
 PRIMARY, STANDBY = "power of the primary", "power of the standby"
 CABLES, REPLICATION = "cables between the nodes", "cable of the replication"
-SLOW, FAILING, CONFIRMED = "slow fencing", f"fencing fails for {FAILING_SECONDS:.0f} s", f"a person confirms after {FAILING_SECONDS:.0f} s"
+SLOW, FAILING, CONFIRMED = (
+    "slow fencing",
+    f"fencing fails for {FAILING_SECONDS:.0f} s",
+    f"a person confirms after {FAILING_SECONDS:.0f} s",
+)
 
 
 class Trouble(Exception):
@@ -57,7 +61,9 @@ class Round(msgspec.Struct, frozen=True, kw_only=True):
         return f"{self.fault}, {self.fencing}" if self.fencing else self.fault
 
     def line(self) -> str:
-        fate = "; the other node took over" if self.has_moved else "; the primary was stopped" if self.was_stopped else ""
+        fate = (
+            "; the other node took over" if self.has_moved else "; the primary was stopped" if self.was_stopped else ""
+        )
         return f"{self.kind}: {self.pause_ns / SECOND:.1f} s without commits, {self.lost} lost{fate}"
 
 
@@ -81,7 +87,7 @@ class Databases:
         return self._commits
 
     def primary(self) -> str:
-        """"": there is none, or its standby or its address do not follow it yet."""
+        """ "": there is none, or its standby or its address do not follow it yet."""
         for node in NODES:
             try:
                 done = self._lab.run(node, ["curl", "-s", "-m", "20", "http://127.0.0.1:8008/cluster"], check=False)
@@ -90,8 +96,12 @@ class Databases:
                 return ""
             roles = {each["name"]: (each["role"], each["state"]) for each in members}
             standby = "sync_standby" if self._synchronous else "replica"
-            leaders = [name for name, (role, state) in roles.items() if role in ("leader", "master") and state == "running"]
-            others = [name for name, (role, state) in roles.items() if role == standby and state in ("running", "streaming")]
+            leaders = [
+                name for name, (role, state) in roles.items() if role in ("leader", "master") and state == "running"
+            ]
+            others = [
+                name for name, (role, state) in roles.items() if role == standby and state in ("running", "streaming")
+            ]
             if len(leaders) != 1 or len(others) != 1:
                 return ""
         if not self._with_etcd:
@@ -133,8 +143,6 @@ class Databases:
     def _tail(self, node: str, path: str) -> list[str]:
         return (Path(self._lab.directory) / node / path.removeprefix("/var/")).read_text().splitlines()[-12:]
 
-    # ---- faults -----------------------------------------------------------------------------------------------------
-
     def strike(self, fault: str, fencing: str, chance: random.Random) -> Round:
         """Raises Trouble."""
         primary, server = self.settle()
@@ -165,9 +173,13 @@ class Databases:
         lost = {each.number for each in self._missing(now, recent)} - self._counted
         self._counted |= lost
         return Round(
-            fault=fault, fencing=fencing, pause_ns=pause(recent, struck, clock.now()), has_moved=now != primary,
-            was_stopped=now != primary or server_now != server, lost=len(lost),
-        )  # fmt: skip
+            fault=fault,
+            fencing=fencing,
+            pause_ns=pause(recent, struck, clock.now()),
+            has_moved=now != primary,
+            was_stopped=now != primary or server_now != server,
+            lost=len(lost),
+        )
 
     def _ask(self, node: str, query: str) -> str:
         return self._lab.run(node, ["psql", "-h", "/run/postgresql", "-U", "postgres", "-Atc", query]).stdout
@@ -207,9 +219,9 @@ class Databases:
 
     def _is_too_far_behind(self) -> bool:
         """Patroni does not promote the standby that is left (`maximum_lag_on_failover`)."""
-        return any("exceeds maximum replication lag" in line for node in NODES for line in self._tail(node, _PATRONI_LOG))
-
-    # ---- the verdict ------------------------------------------------------------------------------------------------
+        return any(
+            "exceeds maximum replication lag" in line for node in NODES for line in self._tail(node, _PATRONI_LOG)
+        )
 
     def lost(self) -> list[Commit]:
         """Acknowledged, and not in the database. Raises Trouble."""
@@ -223,7 +235,9 @@ class Databases:
         except LaboratoryError:
             if not self._with_etcd:
                 raise
-            found = self._ask(self.settle()[0], query)  # while the members of etcd find each other, Patroni may demote it once more
+            found = self._ask(
+                self.settle()[0], query
+            )  # while the members of etcd find each other, Patroni may demote it once more
         there = set(map(int, found.split()))
         return [each for each in noted if each.number not in there]
 

@@ -76,7 +76,11 @@ class Story:
         }
 
     def is_empty(self) -> bool:
-        return all(self.lab.run(node, ["test", "-e", CONFIG], check=False).returncode for node in self.nodes if self.lab.is_on(node))
+        return all(
+            self.lab.run(node, ["test", "-e", CONFIG], check=False).returncode
+            for node in self.nodes
+            if self.lab.is_on(node)
+        )
 
     def configuration(self) -> str:
         return self.lab.run("n1", ["cibadmin", "--query", "--scope", "configuration"]).stdout
@@ -102,10 +106,17 @@ class Story:
 def with_bad_input(story: Story) -> None:
     story.lab.power_on("n1", "n2")
     played = story.play("n3 is unreachable", fails=True)
-    expect("n3 has failed, is unreachable" in played.words and story.is_empty(), "the play names n3, and writes nothing")
+    expect(
+        "n3 has failed, is unreachable" in played.words and story.is_empty(), "the play names n3, and writes nothing"
+    )
     story.lab.power_on("n3")
-    played = story.play("A misspelt parameter", fails=True, fence_device="stonith:fence_laboratory params pcmk_delay_mx=1")
-    expect("did you mean pcmk_delay_max?" in played.words and story.is_empty(), "the play names the right one, and writes nothing")
+    played = story.play(
+        "A misspelt parameter", fails=True, fence_device="stonith:fence_laboratory params pcmk_delay_mx=1"
+    )
+    expect(
+        "did you mean pcmk_delay_max?" in played.words and story.is_empty(),
+        "the play names the right one, and writes nothing",
+    )
 
 
 def from_nothing(story: Story) -> None:
@@ -121,7 +132,10 @@ def with_outage(story: Story) -> None:
     before = story.configuration()
     played = story.play("Check mode, with another address", "--check", "--diff", floating_address=OTHER_ADDRESS)
     told = re.search(r"Predicted outage: address about .*? s\.", played.words)
-    expect(told and story.configuration() == before, f"nothing has changed, and it says: {told[0] if told else 'no outage'}")
+    expect(
+        told and story.configuration() == before,
+        f"nothing has changed, and it says: {told[0] if told else 'no outage'}",
+    )
 
 
 def with_resting_nodes(story: Story) -> None:
@@ -134,7 +148,10 @@ def with_resting_nodes(story: Story) -> None:
     played = story.play("Another address and another token time-out", "--diff")
     expect(played.changed["n1"] == 1 and story.is_resting(), "one task has changed, and standby and maintenance stay")
     expect(story.serves(OTHER_ADDRESS) == "n1", f"n1 serves {OTHER_ADDRESS}")
-    expect(f"token_ms = {TOKEN_MS + 1000}" in story.lab.run("n3", ["quorate", "settings"]).stdout, "n3 has the new time-out")
+    expect(
+        f"token_ms = {TOKEN_MS + 1000}" in story.lab.run("n3", ["quorate", "settings"]).stdout,
+        "n3 has the new time-out",
+    )
 
 
 def with_other_modules(story: Story) -> None:
@@ -157,11 +174,20 @@ def with_half_a_cluster(story: Story) -> None:
     lab.unplug(ADDED)
     story.stack.until(f"{ADDED} is lost", lambda: ADDED not in story.stack.online(lab, "n1"))
     played = story.play(f"{ADDED} is lost, and cannot be fenced", fails=True, floating_address=FLOATING, quorate_wait=0)
-    expect(f"{ADDED} is unreachable and may still run" in played.words and story.configuration() == before, "refused, nothing has changed")
+    expect(
+        f"{ADDED} is unreachable and may still run" in played.words and story.configuration() == before,
+        "refused, nothing has changed",
+    )
     lab.unplug("n3")
-    story.stack.until("no quorum", lambda: not json.loads(lab.run("n1", ["quorate", "status", "--json"], check=False).stdout)["quorate"])
+    story.stack.until(
+        "no quorum",
+        lambda: not json.loads(lab.run("n1", ["quorate", "status", "--json"], check=False).stdout)["quorate"],
+    )
     played = story.play("Half of the cluster is lost", fails=True, floating_address=FLOATING, quorate_wait=0)
-    expect("has no quorum (2 of 4 votes)" in played.words and story.configuration() == before, "refused, nothing has changed")
+    expect(
+        "has no quorum (2 of 4 votes)" in played.words and story.configuration() == before,
+        "refused, nothing has changed",
+    )
 
 
 SHORT = (from_nothing, with_outage, with_resting_nodes)
@@ -169,10 +195,18 @@ ALL = (with_bad_input, *SHORT, with_other_modules, with_a_new_node, with_half_a_
 
 
 @click.command()
-@click.option("--ansible", "version", default="debian", show_default=True, help="debian, newest, or a version of ansible-core on PyPI.")
+@click.option(
+    "--ansible",
+    "version",
+    default="debian",
+    show_default=True,
+    help="debian, newest, or a version of ansible-core on PyPI.",
+)
 @click.option("--all", "is_all", is_flag=True, help="Also bad input, the other modules, a fourth node, and lost nodes.")
 def main(version: str, is_all: bool) -> None:
-    plan = QuorateStack().plan((*NODES, ADDED), files=web_server_files(), as_real=True, observe=(FLOATING, OTHER_ADDRESS))
+    plan = QuorateStack().plan(
+        (*NODES, ADDED), files=web_server_files(), as_real=True, observe=(FLOATING, OTHER_ADDRESS)
+    )
     files = {path: content for path, content in plan.files.items() if not path.startswith("/etc/quorate/")}
     plan = dataclasses.replace(plan, files=files, boot=tuple(argv for argv in plan.boot if SYSTEM_LOG in argv))
     LOG.parent.mkdir(parents=True, exist_ok=True)
@@ -182,10 +216,17 @@ def main(version: str, is_all: bool) -> None:
         with tempfile.TemporaryDirectory() as home, Laboratory(plan) as lab:
             story = Story(lab, Controller(commands, Path(home)))
             said = story.controller.run("ansible-playbook", "--version").output.splitlines()
-            click.echo(next((line for line in said if line.startswith("ansible-playbook")), "ansible-playbook tells no version"))
+            click.echo(
+                next(
+                    (line for line in said if line.startswith("ansible-playbook")), "ansible-playbook tells no version"
+                )
+            )
             for part in ALL if is_all else SHORT:
                 part(story)
-            expect(not lab.double_holders(FLOATING) and not lab.double_holders(OTHER_ADDRESS), "no address was ever on two nodes")
+            expect(
+                not lab.double_holders(FLOATING) and not lab.double_holders(OTHER_ADDRESS),
+                "no address was ever on two nodes",
+            )
     except (Failed, LaboratoryError, Missing, StackError) as error:
         sys.exit(f"FAILED: {error}\nAll output of Ansible is in {LOG}")
     click.echo(f"All is as it should be. All output of Ansible is in {LOG.relative_to(TOP)}")

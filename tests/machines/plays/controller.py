@@ -58,7 +58,14 @@ def install(version: str) -> Path:
     home = TOP / "build" / "ansible" / version
     if not (home / "bin/ansible-playbook").exists():
         _run(sys.executable, "-Im", "venv", str(home))
-        _run(f"{home}/bin/python", "-Im", "pip", "install", "-qq", "ansible-core" if version == "newest" else f"ansible-core=={version}")
+        _run(
+            f"{home}/bin/python",
+            "-Im",
+            "pip",
+            "install",
+            "-qq",
+            "ansible-core" if version == "newest" else f"ansible-core=={version}",
+        )
     return home / "bin"
 
 
@@ -80,13 +87,23 @@ class Controller:
 
     def run(self, command: str, *words: str) -> Played:
         environment = {
-            "PATH": os.environ["PATH"], "HOME": str(self._home), "LC_ALL": "C.UTF-8", "ANSIBLE_CONFIG": str(self._home / "ansible.cfg"),
+            "PATH": os.environ["PATH"],
+            "HOME": str(self._home),
+            "LC_ALL": "C.UTF-8",
+            "ANSIBLE_CONFIG": str(self._home / "ansible.cfg"),
             "PYTHONDONTWRITEBYTECODE": "1",
-        }  # fmt: skip
+        }
         done = subprocess.run(
-            [str(self._commands / command), *words], env=environment, cwd=self._home, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT, text=True, timeout=PLAY_SECONDS, check=False,
-        )  # fmt: skip
+            [str(self._commands / command), *words],
+            env=environment,
+            cwd=self._home,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            timeout=PLAY_SECONDS,
+            check=False,
+        )
         return Played(done.returncode, done.stdout)
 
     def play(self, book: Path, hosts: Mapping[str, Mapping[str, object]], *options: str) -> Played:

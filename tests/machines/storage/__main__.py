@@ -23,9 +23,17 @@ from .rounds import Round, Rounds, summary, totals
 from .stack import Stack
 
 CASES: dict[str, cases.Case] = {
-    "plain": cases.plain, "aged": cases.aged, "rebuilt": cases.rebuilt, "files": cases.files, "cached": cases.cached,
-    "seldom": seldom.seldom, "random": years.at_random, "released": years.released, "bare": bare.bare, "costs": costs.costs,
-}  # fmt: skip
+    "plain": cases.plain,
+    "aged": cases.aged,
+    "rebuilt": cases.rebuilt,
+    "files": cases.files,
+    "cached": cases.cached,
+    "seldom": seldom.seldom,
+    "random": years.at_random,
+    "released": years.released,
+    "bare": bare.bare,
+    "costs": costs.costs,
+}
 RELEASES = {"released": years.LAST_RELEASE}
 
 
@@ -58,7 +66,12 @@ def main(words: list[str]) -> int:
         if words[0] == "demo":
             run(cases.demonstration, found, keep=keep)
         for name in names if words[0] == "soak" else ():
-            run(partial(_case, name, int(count), words[3:]), found, RELEASES.get(name, ""), keep=keep and name == names[-1])
+            run(
+                partial(_case, name, int(count), words[3:]),
+                found,
+                RELEASES.get(name, ""),
+                keep=keep and name == names[-1],
+            )
     except (Trouble, subprocess.SubprocessError, KeyboardInterrupt) as trouble:
         print(f"storage: {str(trouble) or 'interrupted'}", file=sys.stderr)
         code = 1

@@ -52,7 +52,12 @@ def bare(rounds: Rounds, count: int, words: Sequence[str] = ()) -> None:
     disk.has_default_times = True
     takeovers = begin(rounds, disk, Files(stack))
     doctor = ("the doctor", partial(_doctor, stack))
-    events: list[tuple[str, Event]] = [doctor, *three(takeovers), ("standby", takeovers.standby), ("give back", takeovers.home)]
+    events: list[tuple[str, Event]] = [
+        doctor,
+        *three(takeovers),
+        ("standby", takeovers.standby),
+        ("give back", takeovers.home),
+    ]
     for name, event in chosen([*events, ("both off", partial(takeovers.both, "c1")), doctor], words):
         rounds.watch(name, event)
 

@@ -34,13 +34,23 @@ def volume(rounds: Rounds, *, is_small: bool = True) -> Volume:
 
 def three(takeovers: Takeovers) -> list[tuple[str, Event]]:
     """A port fails, then the power; the sets are given back each time."""
-    return [("port", takeovers.port), ("give back", takeovers.give_back), ("power", takeovers.power), ("return", takeovers.back),
-            ("give back", takeovers.give_back)]  # fmt: skip
+    return [
+        ("port", takeovers.port),
+        ("give back", takeovers.give_back),
+        ("power", takeovers.power),
+        ("return", takeovers.back),
+        ("give back", takeovers.give_back),
+    ]
 
 
 def twice(takeovers: Takeovers) -> list[tuple[str, Event]]:
     """Two takeovers of each kind. The second power cut is that of c2, which brings the sets home."""
-    return [*three(takeovers), ("port", takeovers.port), ("power", partial(takeovers.power, "c2")), ("return", takeovers.back)]
+    return [
+        *three(takeovers),
+        ("port", takeovers.port),
+        ("power", partial(takeovers.power, "c2")),
+        ("return", takeovers.back),
+    ]
 
 
 def demonstration(rounds: Rounds) -> None:
@@ -134,7 +144,9 @@ def cached(rounds: Rounds, count: int, words: Sequence[str] = ()) -> None:
     """The mirror of a write cache is lost, and then a controller."""
     export = Mirrored(rounds.stack)
     takeovers = begin(rounds, export)
-    events: list[tuple[str, Event]] = [(f"mirror lost, then power of {each}", partial(export.lost, each)) for each in CONTROLLERS]
+    events: list[tuple[str, Event]] = [
+        (f"mirror lost, then power of {each}", partial(export.lost, each)) for each in CONTROLLERS
+    ]
     for name, event in chosen(events, words) * (count if words else 1):
         export.await_cache()
         rounds.watch(name, event)

@@ -40,12 +40,12 @@ class Changes:
         yield "delete and create", self.delete
 
     def _type(self, command: str, *words: str, data: bytes | None = None) -> str:
-        return self._machines.run(self._export.node, f"quorate storage {command} {self._export.name} {' '.join(words)} --yes", data=data)
+        return self._machines.run(
+            self._export.node, f"quorate storage {command} {self._export.name} {' '.join(words)} --yes", data=data
+        )
 
     def _settled(self) -> None:
         until(f"{self._export.name} is served", self._stack.is_back)
-
-    # ---- disks --------------------------------------------------------------------------------------------------------
 
     def lose(self) -> None:
         """A fault: what comes next meets a set without this disk."""
@@ -95,9 +95,11 @@ class Changes:
             raise Trouble(f"{self._export.name} has no more room than before")
 
     def _free_bytes(self) -> int:
-        return int(self._machines.run(self._export.node, f"vgs --noheadings --units b --nosuffix -o vg_free v{self._export.name}"))
-
-    # ---- volumes ------------------------------------------------------------------------------------------------------
+        return int(
+            self._machines.run(
+                self._export.node, f"vgs --noheadings --units b --nosuffix -o vg_free v{self._export.name}"
+            )
+        )
 
     def _with_room(self) -> None:
         if self._free_bytes() < 16 << 20:
@@ -128,8 +130,6 @@ class Changes:
             raise Trouble(f"{self._second}: {found}")
         return found.writes > 0
 
-    # ---- clients ------------------------------------------------------------------------------------------------------
-
     def clients(self) -> None:
         self._is_open = not self._is_open
         everybody, one = ("--all", CLIENT) if isinstance(self._export, Volume) else ("10.77.4.0/24", "10.77.4.4")
@@ -147,8 +147,6 @@ class Changes:
         for each in CONTROLLERS:
             self._machines.run("client", export.records(export.volume, export.credentials, "--logout", node=each))
             export.connect(export.volume)
-
-    # ---- the set ------------------------------------------------------------------------------------------------------
 
     def rename(self) -> None:
         """md11 and md12 take turns."""

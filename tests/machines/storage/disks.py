@@ -105,4 +105,6 @@ class Disks:
     def check(self, stage: str) -> None:
         """That the array is still at this stage. Raises Trouble."""
         if (found := self.stage()) != stage:
-            raise Trouble(f"{self._export.name} should be as when {stage}, and is as when {found}: {self._run('cat /proc/mdstat')}")
+            raise Trouble(
+                f"{self._export.name} should be as when {stage}, and is as when {found}: {self._run('cat /proc/mdstat')}"
+            )

@@ -168,7 +168,11 @@ class Volume(Export):
 
     @property
     def credentials(self) -> str:
-        words = {"authmethod": "CHAP", "username": "web", "password": self.password} if self.password else {"authmethod": "None"}
+        words = (
+            {"authmethod": "CHAP", "username": "web", "password": self.password}
+            if self.password
+            else {"authmethod": "None"}
+        )
         return "-o update " + " ".join(f"-n node.session.auth.{name} -v {value}" for name, value in words.items())
 
     def device(self, volume: str, seconds: int) -> str:

@@ -67,4 +67,8 @@ class Files(Export):
         """A lock that no server knows counts as an error."""
         found = super().verdict()
         is_locked = any(self._machines.ask(each, _LOCKS)[0] == 0 for each in dict.fromkeys((self.node, *CONTROLLERS)))
-        return found if is_locked else replace(found, errors=found.errors + 1, more=f"{found.more} no server knows the lock")
+        return (
+            found
+            if is_locked
+            else replace(found, errors=found.errors + 1, more=f"{found.more} no server knows the lock")
+        )

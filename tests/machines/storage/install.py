@@ -36,7 +36,9 @@ def archive_of(commit: str) -> bytes:
     """Of an earlier release, with the packages of this environment. Raises Trouble."""
     done = subprocess.run(["git", "-C", TOP, "archive", commit, *FOLDERS], capture_output=True, check=False)
     if done.returncode:
-        raise Trouble(f"this checkout does not have the commit {commit}: {done.stderr.decode(errors='replace').strip()}")
+        raise Trouble(
+            f"this checkout does not have the commit {commit}: {done.stderr.decode(errors='replace').strip()}"
+        )
     with tempfile.TemporaryDirectory() as top:
         subprocess.run(["tar", "-C", top, "-x"], input=done.stdout, check=True)
         return archive(Path(top))
@@ -80,7 +82,9 @@ def install(machines: Machines, machine: str, data: bytes) -> None:
     work = f"{unpack} && {links} && systemctl daemon-reload && sync && touch {DONE}"
     _insist(machines, machine, f"cat > {ARCHIVE}.new && mv {ARCHIVE}.new {ARCHIVE}", data)
     _insist(machines, machine, f"rm -f {DONE}; nohup sh -c '{work}' > {ARCHIVE}.log 2>&1 < /dev/null &")
-    _insist(machines, machine, f"for try in $(seq 20); do [ -e {DONE} ] && exit; sleep 1; done; cat {ARCHIVE}.log; exit 1")
+    _insist(
+        machines, machine, f"for try in $(seq 20); do [ -e {DONE} ] && exit; sleep 1; done; cat {ARCHIVE}.log; exit 1"
+    )
 
 
 def _insist(machines: Machines, machine: str, script: str, data: bytes | None = None) -> None:

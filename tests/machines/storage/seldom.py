@@ -59,7 +59,11 @@ class Seldom:
     def _told(self, text: str) -> None:
         """By status, crm_mon and doctor."""
         for command in ("quorate storage status", "crm_mon -1", "quorate doctor"):
-            until(f"`{command}` says `{text}`", lambda: text in " ".join(self._machines.ask(self._export.node, command)[1].split()), 90)  # noqa: B023
+            until(
+                f"`{command}` says `{text}`",
+                lambda: text in " ".join(self._machines.ask(self._export.node, command)[1].split()),  # noqa: B023
+                90,
+            )
 
     def _there_and_back(self) -> None:
         with self._takeovers.unfenced():
@@ -70,8 +74,6 @@ class Seldom:
     def _power(self) -> None:
         self._takeovers.power(self._export.node)
         self._takeovers.back()
-
-    # ---- disks --------------------------------------------------------------------------------------------------------
 
     def copied(self) -> None:
         self._disks.replace(self._disks.working()[0])
@@ -127,13 +129,15 @@ class Seldom:
         """On a disk that is to become a spare. It is refused, and taken after what docs/agents.md says."""
         disk = self._disks.new()
         register = f"sg_persist --out --register-ignore --param-sark={STRANGER} {disk}"
-        self._machines.run("c2", f"{register} && sg_persist --out --reserve --param-rk={STRANGER} --prout-type=5 {disk}")
+        self._machines.run(
+            "c2", f"{register} && sg_persist --out --reserve --param-rk={STRANGER} --prout-type=5 {disk}"
+        )
         spare = f"quorate storage spare {self._export.name} {disk} --dry-run"
         if "reserved by another cluster or program" not in (said := self._machines.ask("c1", spare)[1]):
             raise Trouble(f"a stranger's disk is not refused: {said}")
-        self._run(f"sg_persist --out --register-ignore --param-sark=1 {disk} && sg_persist --out --clear --param-rk=1 {disk} && {spare}")
-
-    # ---- volumes ------------------------------------------------------------------------------------------------------
+        self._run(
+            f"sg_persist --out --register-ignore --param-sark=1 {disk} && sg_persist --out --clear --param-rk=1 {disk} && {spare}"
+        )
 
     def snapshot(self) -> None:
         self._run(f"lvcreate --snapshot --name before --size 8M v{{set}}/{self._export.volume}")
@@ -151,8 +155,6 @@ class Seldom:
         self._run("! dd if=/dev/zero of=/dev/v{set}/thin bs=1M count=8 oflag=direct")
         self._there_and_back()
         self._run("lvremove --yes v{set}/pool")
-
-    # ---- networks and machines ----------------------------------------------------------------------------------------
 
     def flapping(self) -> None:
         """Each time for less than the port's patience, so the set stays."""

@@ -124,7 +124,9 @@ class Stack:
     def sets(self, *asked: str) -> dict[str, Told]:
         """What `quorate storage status` says, by set, on the first of these controllers that says anything."""
         for each in asked or CONTROLLERS:
-            code, said = self.machines.ask(each, _STATUS, data=Path(__file__).with_name("status_server.py").read_bytes())
+            code, said = self.machines.ask(
+                each, _STATUS, data=Path(__file__).with_name("status_server.py").read_bytes()
+            )
             if code == 0 and said:
                 return {told["set"]: told for told in json.loads(said)["sets"]}
         return {}

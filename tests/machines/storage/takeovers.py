@@ -89,7 +89,9 @@ class Takeovers:
             self.back()
 
     def comes_to(self, controller: str) -> None:
-        self._stack.wait(controller, f"{controller} has the volumes", " && ".join(each.served for each in self._stack.exports))
+        self._stack.wait(
+            controller, f"{controller} has the volumes", " && ".join(each.served for each in self._stack.exports)
+        )
 
     def back(self) -> None:
         self._stack.await_paths()
@@ -100,8 +102,6 @@ class Takeovers:
         self.back()
         if any(each.node != "c1" for each in self._stack.exports):
             self.give_back()
-
-    # ---- what comes on top of another takeover ------------------------------------------------------------------------
 
     def power_at(self, step: str, victim: str) -> None:
         """The set moves from c1 to c2, and the power of `victim` is cut when it has come as far as `step`."""

@@ -49,10 +49,14 @@ def parse(text: str) -> Verdict:
         raise Trouble(f"the client's witness has not judged: {text.strip()[-1000:] or 'it said nothing'}")
     pause = re.search(r"^pause ([\d.]+) s (from \S+ to [\d:.]+)", text, re.MULTILINE)  # the longest stands first
     return Verdict(
-        writes=int(wrote[1]), errors=int(wrote[2]), lost=int(read[1]), torn=int(read[2]),
-        pause=float(pause[1]) if pause else 0.0, when=pause[2] if pause else "",
+        writes=int(wrote[1]),
+        errors=int(wrote[2]),
+        lost=int(read[1]),
+        torn=int(read[2]),
+        pause=float(pause[1]) if pause else 0.0,
+        when=pause[2] if pause else "",
         more="; ".join(re.findall(r"^(?:error|block) .*", text, re.MULTILINE)),
-    )  # fmt: skip
+    )
 
 
 class Writes:
@@ -75,7 +79,9 @@ class Writes:
     def verdict(self) -> Verdict:
         """Of the time since the last one. Waits for the writes that are under way."""
         said = f"{self._state}.said"
-        ask = f"rm -f {said}; systemctl kill --signal=USR1 {self._unit} && {waiting(f'[ -e {said} ]', 280)} && cat {said}"
+        ask = (
+            f"rm -f {said}; systemctl kill --signal=USR1 {self._unit} && {waiting(f'[ -e {said} ]', 280)} && cat {said}"
+        )
         return parse(self._machines.ask("client", ask)[1])
 
     def end(self) -> None:

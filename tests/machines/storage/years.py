@@ -44,7 +44,11 @@ crm resource start {name}
 
 
 def _changes(stack: Stack) -> list[tuple[str, Event]]:
-    return [(f"{name}, {export.kind} set", event) for export in stack.exports for name, event in Changes(stack, export).all()]
+    return [
+        (f"{name}, {export.kind} set", event)
+        for export in stack.exports
+        for name, event in Changes(stack, export).all()
+    ]
 
 
 def _faults(stack: Stack, takeovers: Takeovers) -> Iterator[tuple[str, Event]]:

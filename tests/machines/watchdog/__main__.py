@@ -1,6 +1,6 @@
 """Cuts the power and the cables of the serving node in turn, then loads all cores of the host and counts the resets.
 
-    python -m tests.machines.watchdog [--rounds N] [--busy-minutes N] [SETUP...]
+python -m tests.machines.watchdog [--rounds N] [--busy-minutes N] [SETUP...]
 """
 
 from __future__ import annotations
@@ -20,7 +20,11 @@ from .cluster import SETUPS, STUCK, WatchdogCluster
 from .witness import Witness
 
 LIMITS_S = {"three": 12.0, "lock": 12.0, "disk": 20.0}
-REST_S = {"three": 2.0, "lock": 10.0, "disk": 10.0}  # an arbiter's last lease expires, and a held grant follows the service
+REST_S = {
+    "three": 2.0,
+    "lock": 10.0,
+    "disk": 10.0,
+}  # an arbiter's last lease expires, and a held grant follows the service
 
 
 def cut(cluster: WatchdogCluster, witness: Witness, fault: str) -> tuple[float, float, str]:
@@ -41,7 +45,9 @@ def cut(cluster: WatchdogCluster, witness: Witness, fault: str) -> tuple[float, 
     started = next(at for at in witness.writes[new] if at > began)
     answered = next(at for at in witness.answers if at > began + 2)
     time.sleep(1)  # an old writer that still runs shows itself
-    ended_by = next((cause for at, cause in witness.resets[old] if began < at < started), "power" if fault == "power" else "nothing")
+    ended_by = next(
+        (cause for at, cause in witness.resets[old] if began < at < started), "power" if fault == "power" else "nothing"
+    )
     return max(started, answered) - began, started - witness.writes[old][-1], ended_by
 
 
@@ -87,7 +93,9 @@ def run_busy(witnesses: dict[str, Witness], minutes: float) -> list[str]:
     for setup, witness in witnesses.items():
         ends = {node: [*witness.boots[node], *(at for at, _ in resets)] for node, resets in witness.resets.items()}
         reset = [node for node, times in ends.items() if any(at > began for at in times)]
-        say(f"== {setup}, busy: reset: {' '.join(reset) or 'no node'}; serving at the end: {witness.active_node() or 'no node'}")
+        say(
+            f"== {setup}, busy: reset: {' '.join(reset) or 'no node'}; serving at the end: {witness.active_node() or 'no node'}"
+        )
         problems += [f"{setup}: {node} was reset while the cores were busy" for node in reset]
     return problems
 

@@ -106,7 +106,9 @@ class WatchdogCluster:
         for node in self.nodes:
             machines.run(node, _UNIT)
         until("all nodes are online", self.is_whole)
-        machines.run("c1", _CONFIGURATION.format(more="location not-here writer -inf: client\n" if self.setup == "three" else ""))
+        machines.run(
+            "c1", _CONFIGURATION.format(more="location not-here writer -inf: client\n" if self.setup == "three" else "")
+        )
         machines.run("c1", "touch /etc/quorate/ready; sync")
 
     def close(self, *, keeps_machines: bool) -> None:
@@ -117,7 +119,9 @@ class WatchdogCluster:
             self.machines.order("down")
 
     def is_whole(self, node: str = "c1") -> bool:
-        code, status = self.machines.ask(node, waiting("[ -e /run/quorate/feeder.terms ]", 300) + " && sleep 2 && crm_mon -1")
+        code, status = self.machines.ask(
+            node, waiting("[ -e /run/quorate/feeder.terms ]", 300) + " && sleep 2 && crm_mon -1"
+        )
         return code == 0 and f"Online: [ {' '.join(self.nodes)} ]" in status
 
     @contextlib.contextmanager
@@ -141,7 +145,9 @@ class WatchdogCluster:
 
     def set_cables(self, node: str, *, are_joined: bool) -> None:
         """Cut or join all cables of a controller at the same moment."""
-        commands = "".join(f"link set {node}-{cable} {f'master {cable}' if are_joined else 'nomaster'}\n" for cable in CABLES)
+        commands = "".join(
+            f"link set {node}-{cable} {f'master {cable}' if are_joined else 'nomaster'}\n" for cable in CABLES
+        )
         subprocess.run(self.beside("ip", "-batch", "-"), input=commands, text=True, check=True)
 
     def console(self, node: str) -> Path:
@@ -167,10 +173,15 @@ class WatchdogCluster:
         made = subprocess.run(command, capture_output=True, text=True, check=False)
         if made.returncode:
             raise Trouble(f"quorate-arbiter init failed: {made.stderr}")
-        text = re.sub(r"(?m)^ttl_max_ms = .*", "ttl_max_ms = 8000", config.read_text())  # it grants nothing for so long after a restart
+        text = re.sub(
+            r"(?m)^ttl_max_ms = .*", "ttl_max_ms = 8000", config.read_text()
+        )  # it grants nothing for so long after a restart
         config.write_text(re.sub(r"(?m)^# owners = .*", 'owners = ["c1", "c2"]', text))
         self._start_lock_service()
-        return {"/etc/quorate/lock-token": made.stdout, "/etc/quorate/lock.crt": (self._directory / "arbiter.crt").read_text()}
+        return {
+            "/etc/quorate/lock-token": made.stdout,
+            "/etc/quorate/lock.crt": (self._directory / "arbiter.crt").read_text(),
+        }
 
     def _start_lock_service(self) -> None:
         command = self.beside(_ARBITER, "run", "--config", str(self._directory / "arbiter.toml"))

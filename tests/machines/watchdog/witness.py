@@ -22,7 +22,9 @@ class Witness:
         self.answers: list[float] = []
         self._cluster = cluster
         self._is_over = False
-        self._ping = subprocess.Popen(cluster.beside("ping", "-nD", "-i", "0.1", ADDRESS), stdout=subprocess.PIPE, text=True)
+        self._ping = subprocess.Popen(
+            cluster.beside("ping", "-nD", "-i", "0.1", ADDRESS), stdout=subprocess.PIPE, text=True
+        )
         for work in (self._read_consoles, self._read_answers):
             threading.Thread(target=work, daemon=True).start()
 

@@ -116,8 +116,13 @@ def agent(
     operation: str = "monitor", *, key: str = "k", name: str = "x", timeout_ms: int = 60_000, **more: object
 ) -> fx.RunAgent:
     values: dict[str, object] = {
-        "resource": "r", "agent_class": "ocf", "provider": "test", "interval_ms": 0, "parameters": {}, "meta": {},
-    } | more  # fmt: skip
+        "resource": "r",
+        "agent_class": "ocf",
+        "provider": "test",
+        "interval_ms": 0,
+        "parameters": {},
+        "meta": {},
+    } | more
     return fx.RunAgent(key=key, agent=name, operation=operation, timeout_ms=timeout_ms, **values)  # type: ignore[arg-type]
 
 

@@ -177,7 +177,9 @@ class Controller:
         (root / "quorate.toml").write_text('run_dir = "/run/x"\ncluster = "storage"  # ours\n[quorum]\n')
         for each in COMMANDS:
             program = root / "bin" / each
-            program.write_text(f'#!/bin/sh\nexec {sys.executable} -ISB {Path(__file__).with_name("storage_commands.py")} {each} "$@"\n')
+            program.write_text(
+                f'#!/bin/sh\nexec {sys.executable} -ISB {Path(__file__).with_name("storage_commands.py")} {each} "$@"\n'
+            )
             program.chmod(0o755)
         for number in range(len(shelf.disks)):
             self.plug(number)
@@ -213,7 +215,9 @@ class Controller:
         """The journal's DRBD device."""
         (self.root / "dev/drbd11").touch()
         (self.root / "dev/own").write_bytes(bytes(4096) + md_superblock("md11", "u11", 0))
-        (self.root / "proc/drbd").write_text(f"version: 8.4.11\n11: cs:Connected ro:{role}/Secondary ds:{state} C r-----\n")
+        (self.root / "proc/drbd").write_text(
+            f"version: 8.4.11\n11: cs:Connected ro:{role}/Secondary ds:{state} C r-----\n"
+        )
         return str(self.root / "dev/drbd11")
 
     def md(self, name: str) -> Path:
@@ -274,7 +278,9 @@ class Storage:
         monkeypatch.setattr(self.modules["scsi_reservations"], "PAUSE_SECONDS", 0)
         monkeypatch.setattr(self.modules["block_devices"].Array, "count_up", lambda array: self._count_up())
         monkeypatch.setattr(self.modules["raid_set"], "LATE_SECONDS", 0)
-        monkeypatch.setattr(self.modules["raid_set"], "SCRIPT_LINE_CHARS_MAX", 253 + len(str(self.c1.root)))  # devices have short names
+        monkeypatch.setattr(
+            self.modules["raid_set"], "SCRIPT_LINE_CHARS_MAX", 253 + len(str(self.c1.root))
+        )  # devices have short names
         monkeypatch.setattr(self.modules["raid_set"], "system_id", lambda: self._here.name)
 
     def _count_up(self) -> None:
@@ -287,9 +293,12 @@ class Storage:
         for name in ("sys", "dev", "proc"):
             self.patch.setattr(self.modules["block_devices"], name.upper(), str(controller.root / name))
         for name, value in {
-            "PATH": f"{controller.root}/bin:/usr/bin:/bin", "STORAGE_ROOT": str(controller.root), "HA_RSCTMP": str(controller.root / "run"),
-            "QUORATE_CONFIG": str(controller.root / "quorate.toml"), "OCF_RESOURCE_INSTANCE": "md11",
-        }.items():  # fmt: skip
+            "PATH": f"{controller.root}/bin:/usr/bin:/bin",
+            "STORAGE_ROOT": str(controller.root),
+            "HA_RSCTMP": str(controller.root / "run"),
+            "QUORATE_CONFIG": str(controller.root / "quorate.toml"),
+            "OCF_RESOURCE_INSTANCE": "md11",
+        }.items():
             self.patch.setenv(name, value)
 
     def __call__(self, machine: Controller, action: str, /, **parameters: object) -> tuple[int, str]:
@@ -298,7 +307,11 @@ class Storage:
         every = parameters.pop("interval", 10_000 if action == "monitor" else 0)
         given: dict[str, object] = {"set": "md11", "disks": " ".join(machine.disk(each) for each in range(3))}
         given = {**({} if "controller" in parameters else given), **parameters}
-        meta = {"CRM_meta_on_node": machine.name, "CRM_meta_timeout": 60_000, **({"CRM_meta_interval": every} if every else {})}
+        meta = {
+            "CRM_meta_on_node": machine.name,
+            "CRM_meta_timeout": 60_000,
+            **({"CRM_meta_interval": every} if every else {}),
+        }
         for name in [each for each in os.environ if each.startswith("OCF_RESKEY_")]:
             self.patch.delenv(name)
         for name, value in (given | meta).items():

@@ -27,9 +27,15 @@ def test_an_error_in_the_agents_log_is_told_with_the_failure(rig: AgentRig) -> N
     assert rig.exited(agent("start")).errors == "unrelated\nERROR: unknown directive\n"
 
 
-@pytest.mark.parametrize(("operation", "interval_ms", "code", "said"), [
-    ("start", 0, 0, ""), ("monitor", 0, 7, ""), ("monitor", 10_000, 7, "ERROR: gone\n"), ("monitor", 10_000, 8, ""),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("operation", "interval_ms", "code", "said"),
+    [
+        ("start", 0, 0, ""),
+        ("monitor", 0, 7, ""),
+        ("monitor", 10_000, 7, "ERROR: gone\n"),
+        ("monitor", 10_000, 8, ""),
+    ],
+)
 def test_only_failures_are_looked_up(rig: AgentRig, operation: str, interval_ms: int, code: int, said: str) -> None:
     rig.ocf(f"{LOG}log ERROR gone; exit {code}")
     assert rig.exited(agent(operation, interval_ms=interval_ms)).errors == said
@@ -78,7 +84,9 @@ def test_the_file_stays_small_and_nothing_depends_on_it(tmp_path: Path, monkeypa
 
 @pytest.mark.skipif(not STOCK.exists(), reason="the package resource-agents is not installed")
 def test_the_distributions_own_functions_write_there(rig: AgentRig) -> None:
-    rig.ocf(f'OCF_ROOT=/usr/lib/ocf; . {STOCK}\n'
-              'ocf_log info fine; ocf_run sh -c "echo unknown directive; exit 1"; ocf_exit_reason "no such file"; exit 6')  # fmt: skip
+    rig.ocf(
+        f"OCF_ROOT=/usr/lib/ocf; . {STOCK}\n"
+        'ocf_log info fine; ocf_run sh -c "echo unknown directive; exit 1"; ocf_exit_reason "no such file"; exit 6'
+    )
     exited = rig.exited(agent("start"))
     assert exited.reason == "no such file" and "ERROR: unknown directive \n" in exited.errors

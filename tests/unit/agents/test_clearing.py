@@ -19,7 +19,9 @@ STAT = ProcessStat(name="server", parent=1, session=10, began=1, has_exited=Fals
 
 
 @pytest.mark.parametrize("is_killable", [True, False])
-def test_a_stop_fails_only_after_sigkill_even_if_a_poll_is_late(monkeypatch: pytest.MonkeyPatch, is_killable: bool) -> None:
+def test_a_stop_fails_only_after_sigkill_even_if_a_poll_is_late(
+    monkeypatch: pytest.MonkeyPatch, is_killable: bool
+) -> None:
     seconds, sent, results = 0.0, list[signal.Signals](), list[Remains]()
     polls: list[Callable[[], None]] = []
     monkeypatch.setattr(clock, "now", lambda: int(seconds * SECOND))
@@ -28,8 +30,11 @@ def test_a_stop_fails_only_after_sigkill_even_if_a_poll_is_late(monkeypatch: pyt
         lambda pause, poll: polls.append(poll),
         lambda seen: {} if is_killable and signal.SIGKILL in sent else {10: LivingProcess(SERVER, STAT)},
         lambda living: [ServiceProcess(pid=10, program="server", is_main=True)],
-        own_programs=(), worker_programs=(), limit_s=0.0, then=results.append,
-    ).poll()  # fmt: skip
+        own_programs=(),
+        worker_programs=(),
+        limit_s=0.0,
+        then=results.append,
+    ).poll()
     for moment in (0.25, 0.6, 1.1, 1.15, 2.0):  # the manager is busy during the last third of the time
         seconds = moment
         if polls:

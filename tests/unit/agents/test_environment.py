@@ -17,7 +17,11 @@ from tests.conformance.shared import shared
 
 SAMPLES = shared() / "vectors" / "env_samples.json"
 SETTINGS = AgentSettings(run_directory=Path("/nowhere"), working_directory=Path("/var/lib/pacemaker/cores"))
-OURS = {"PATH", "HA_SBIN_DIR", "HA_DEBUGLOG"}  # where this project's own commands are, and where it looks for the cause of a failure
+OURS = {
+    "PATH",
+    "HA_SBIN_DIR",
+    "HA_DEBUGLOG",
+}  # where this project's own commands are, and where it looks for the cause of a failure
 PEER = {"HA_LOGFILE", "PCMK_logfile"}  # the peer's log file
 
 
@@ -33,10 +37,17 @@ def effect(values: dict[str, str], agent_class: str = "ocf") -> RunAgent:
         parameters["OCF_CHECK_LEVEL"] = values["OCF_CHECK_LEVEL"]
     given = {name.removeprefix(meta): value.strip() for name, value in values.items() if name.startswith(meta)}
     return RunAgent(
-        key="k", resource=values.get("OCF_RESOURCE_INSTANCE", "r"), agent_class=agent_class, provider="test",
-        agent=values.get("OCF_RESOURCE_TYPE", "x"), operation="start", interval_ms=int(given.get("interval", "0")),
-        timeout_ms=int(given.get("timeout", "20000")), parameters=parameters, meta=given,
-    )  # fmt: skip
+        key="k",
+        resource=values.get("OCF_RESOURCE_INSTANCE", "r"),
+        agent_class=agent_class,
+        provider="test",
+        agent=values.get("OCF_RESOURCE_TYPE", "x"),
+        operation="start",
+        interval_ms=int(given.get("interval", "0")),
+        timeout_ms=int(given.get("timeout", "20000")),
+        parameters=parameters,
+        meta=given,
+    )
 
 
 def recorded() -> list[tuple[str, dict[str, str]]]:
@@ -80,7 +91,8 @@ def test_recorded_fence_and_lsb_environments_are_built_alike(tmp_path: Path) -> 
 
 def test_own_commands_come_first_and_the_interpreter_stays_out() -> None:
     shared = shared_environment(
-        SETTINGS, {"PATH": "/usr/bin:/bin", "PYTHONPATH": "/x", "PYTHONWARNINGS": "x", "VIRTUAL_ENV": "/y", "HOME": "/root"}
+        SETTINGS,
+        {"PATH": "/usr/bin:/bin", "PYTHONPATH": "/x", "PYTHONWARNINGS": "x", "VIRTUAL_ENV": "/y", "HOME": "/root"},
     )
     own = str(Path(sys.executable).parent)
     assert shared["PATH"] == f"{own}:/usr/bin:/bin" and shared["HA_SBIN_DIR"] == own and shared["HOME"] == "/root"

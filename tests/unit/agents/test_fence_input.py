@@ -11,7 +11,10 @@ from quorate.tools.commands import agents, fencing
 
 
 def test_a_line_break_begins_no_other_option() -> None:
-    assert fence_input({"port": "n1\naction=on\r\nport=n2", "action": "off"}) == b"port=n1 action=on  port=n2\naction=off\n"
+    assert (
+        fence_input({"port": "n1\naction=on\r\nport=n2", "action": "off"})
+        == b"port=n1 action=on  port=n2\naction=off\n"
+    )
 
 
 def test_so_do_the_commands(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

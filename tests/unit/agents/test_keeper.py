@@ -52,7 +52,7 @@ def daemon(rig: AgentRig) -> Iterator[AgentRig]:
     """`start` leaves a daemon with two workers, `stop` looks only for the first process, as many agents do."""
     rig.program("daemon.py", DAEMON)
     start = f"start) {sys.executable} daemon.py pids $OCF_RESKEY_how; until test -s pids; do sleep 0.01; done; exit 0;;"
-    rig.ocf(f'case $1 in {start} {STOP} esac')
+    rig.ocf(f"case $1 in {start} {STOP} esac")
     yield rig
     for pid in pids(rig):
         if program_of(pid) == os.path.realpath(sys.executable):
@@ -87,22 +87,28 @@ def test_workers_of_a_killed_daemon_are_ended_after_the_stop(daemon: AgentRig, h
 
 @needs_groups
 @pytest.mark.parametrize("can_end", [True, False])
-def test_what_cannot_be_ended_in_time_has_not_been_stopped(daemon: AgentRig, monkeypatch: pytest.MonkeyPatch, can_end: bool) -> None:
+def test_what_cannot_be_ended_in_time_has_not_been_stopped(
+    daemon: AgentRig, monkeypatch: pytest.MonkeyPatch, can_end: bool
+) -> None:
     """Nobody is blamed who was not told, though the agent needed all the time that the stop has."""
     first, *workers = started(daemon, how="stubborn")
     os.kill(first, signal.SIGKILL)
     until(lambda: is_gone(first))
     if not can_end:  # it hangs in the kernel
         monkeypatch.setattr(Process, "send", lambda process, number: None)
-    monkeypatch.setattr(lifecycle, "Clearing", lambda *arguments, **more: Clearing(*arguments, **more | {"limit_s": 0.0}))
+    monkeypatch.setattr(
+        lifecycle, "Clearing", lambda *arguments, **more: Clearing(*arguments, **more | {"limit_s": 0.0})
+    )
     stopped = daemon.exited(agent("stop"))
     assert (stopped.rc, stopped.ended != ()) == ((0, True) if can_end else (1, False))
 
 
 @needs_groups
-def test_a_process_whose_pid_file_the_agent_keeps_is_left_alone_and_named(rig: AgentRig, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_process_whose_pid_file_the_agent_keeps_is_left_alone_and_named(
+    rig: AgentRig, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(survey, "PID_DIRECTORY", str(rig.root))
-    rig.ocf('case $1 in start) setsid sleep 600 & echo $! >pids; exit 0;; esac')
+    rig.ocf("case $1 in start) setsid sleep 600 & echo $! >pids; exit 0;; esac")
     (left,) = started(rig)
     try:
         stopped = rig.exited(agent("stop"))
@@ -115,8 +121,10 @@ def test_a_process_whose_pid_file_the_agent_keeps_is_left_alone_and_named(rig: A
 
 def start_in_session(rig: AgentRig, session: Path, then: str = "") -> int:
     """Start a daemon that enters the session, as `su` makes it do. The agent runs `then` before it exits."""
-    rig.ocf(f'case $1 in start) rm -f pids; setsid sh -c "echo \\$\\$ >{session}/cgroup.procs; echo \\$\\$ >pids; exec sleep 600" &\n'
-              f"until test -s pids; do sleep 0.01; done; {then}\nexit 0;; esac")  # fmt: skip
+    rig.ocf(
+        f'case $1 in start) rm -f pids; setsid sh -c "echo \\$\\$ >{session}/cgroup.procs; echo \\$\\$ >pids; exec sleep 600" &\n'
+        f"until test -s pids; do sleep 0.01; done; {then}\nexit 0;; esac"
+    )
     (pid,) = started(rig)
     return pid
 
@@ -126,7 +134,9 @@ def members(group: Path) -> list[int]:
 
 
 @needs_groups
-def test_a_daemon_is_moved_out_of_its_login_session_which_stays_open_while_it_runs(rig: AgentRig, session: Path) -> None:
+def test_a_daemon_is_moved_out_of_its_login_session_which_stays_open_while_it_runs(
+    rig: AgentRig, session: Path
+) -> None:
     """systemd ends sessions at a shutdown before the cluster stops anything, and logind removes the IPC objects of a user without one."""
     daemons = [start_in_session(rig, session)]
     try:
@@ -191,19 +201,27 @@ def test_a_machine_without_control_groups(daemon: AgentRig, monkeypatch: pytest.
     monkeypatch.setattr("quorate.host.services.groups.own_group", none)
     first, *workers = started(daemon)
     stopped = daemon.exited(agent("stop"))
-    assert (stopped.rc, len(stopped.ended), stopped.left) == (0, len(workers), ())  # they were seen below the first process
+    assert (stopped.rc, len(stopped.ended), stopped.left) == (
+        0,
+        len(workers),
+        (),
+    )  # they were seen below the first process
     assert all(map(is_gone, (first, *workers)))
 
 
 def test_a_program_whose_name_is_in_no_encoding_can_be_told_to_all_nodes(rig: AgentRig) -> None:
     shutil.copy(shutil.which("sleep") or "", bytes(rig.root) + b"/d\xe9mon")
-    rig.ocf("case $1 in start) ./d?mon 600 & echo $! >pids; until readlink /proc/$!/exe | grep -q mon; do :; done;; esac")
+    rig.ocf(
+        "case $1 in start) ./d?mon 600 & echo $! >pids; until readlink /proc/$!/exe | grep -q mon; do :; done;; esac"
+    )
     (left,) = started(rig)
     stopped = rig.exited(agent("stop"))
     assert msgspec.msgpack.encode(stopped) and (stopped.rc, stopped.ended) == (0, (f"{left} (d\\xe9mon)",))
 
 
-def test_agents_run_without_a_keeper_when_there_is_no_room_for_it(rig: AgentRig, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_agents_run_without_a_keeper_when_there_is_no_room_for_it(
+    rig: AgentRig, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """/run is full when the manager is started again. Services would end with a manager that cannot begin."""
     rig.ocf("exit 0")
     started(rig)

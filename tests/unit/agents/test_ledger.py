@@ -65,7 +65,9 @@ def test_a_killed_managers_actions_are_ended_and_services_are_not(tmp_path: Path
     try:
         assert outcomes["start"] == ("ended", f"{program} start")
         assert outcomes.get("monitor", ("gone",))[0] == "gone"
-        until(lambda: not is_alive(agent) and not is_alive(child))  # the kernel ends a killed process when it comes to it
+        until(
+            lambda: not is_alive(agent) and not is_alive(child)
+        )  # the kernel ends a killed process when it comes to it
         assert is_alive(service)
         assert ledger.end_orphans() == [] and not list(ledger.directory.iterdir())
     finally:
@@ -80,11 +82,16 @@ def test_an_action_without_an_entry_is_killed_too_and_its_services_are_not(tmp_p
     program.chmod(0o755)
     (tmp_path / "run").mkdir()
     (tmp_path / "run/ledger").write_text("")  # no entry can be made below a file
-    assert subprocess.run([sys.executable, "-c", MANAGER, str(tmp_path)], timeout=PATIENCE_SECONDS).returncode == -signal.SIGKILL
+    assert (
+        subprocess.run([sys.executable, "-c", MANAGER, str(tmp_path)], timeout=PATIENCE_SECONDS).returncode
+        == -signal.SIGKILL
+    )
     agent, child, *services = (pid_in(tmp_path / name) for name in ("agent", "child", "service", "subshell"))
     try:
         assert Ledger(tmp_path / "other-node/ledger").end_orphans() == [] and is_alive(agent)
-        outcomes = {orphan.key: (orphan.outcome, orphan.what) for orphan in Ledger(tmp_path / "run/ledger").end_orphans()}
+        outcomes = {
+            orphan.key: (orphan.outcome, orphan.what) for orphan in Ledger(tmp_path / "run/ledger").end_orphans()
+        }
         assert outcomes["start"] == ("ended", f"{program} start")
         until(lambda: not is_alive(agent) and not is_alive(child))
         assert all(map(is_alive, services))
@@ -143,7 +150,9 @@ def test_what_survives_is_said(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) 
         process.kill()
 
 
-def test_a_mount_that_hangs_survives_the_first_process_of_its_action(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_mount_that_hangs_survives_the_first_process_of_its_action(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The keeper of a start is ended at once, and the mount would still come."""
     ledger = Ledger(tmp_path)
     monkeypatch.setattr(module, "END_GRACE_S", 0.5)

@@ -13,8 +13,6 @@ from tests.waiting import PATIENCE_SECONDS
 from .storage_commands import read_group, write_group
 from .storage_shelf import DEGRADED, Storage, is_clean, md_superblock, writers
 
-# ---- the life of a set ---------------------------------------------------------------------------------------------------
-
 
 def test_a_set_moves_and_only_its_owner_may_write(storage: Storage) -> None:
     storage.starts_programs = True
@@ -47,7 +45,12 @@ def test_a_takeover_starts_few_processes(storage: Storage) -> None:
     """Each costs time while the clients wait."""
     storage(storage.c2, "start")
     calls = [" ".join(call.split()[:2]) for call in storage.c2.calls()]
-    assert calls == ["mdadm --assemble", "lvm /dev/stdin", "vgchange --quiet", "vgchange --quiet"]  # the volume group was the other one's
+    assert calls == [
+        "mdadm --assemble",
+        "lvm /dev/stdin",
+        "vgchange --quiet",
+        "vgchange --quiet",
+    ]  # the volume group was the other one's
     storage(storage.c2, "stop")
     assert [call.split()[0] for call in storage.c2.calls()] == ["vgchange", "mdadm"]
 
@@ -74,9 +77,6 @@ def test_lvm_looks_at_nothing_else_and_waits_for_no_udev(storage: Storage) -> No
     device = f"--devices {storage.c2.root}/dev/md11"
     assert device in own and 'extra_system_ids=["c1"]' in own and own.endswith("--yes --systemid c2 vmd11")
     assert device in active and "udev_rules=0" in active and active.endswith("--activate y --noudevsync vmd11")
-
-
-# ---- a controller dies ---------------------------------------------------------------------------------------------------
 
 
 def test_a_dead_controllers_disks_are_claimed_and_nothing_else(storage: Storage) -> None:
@@ -170,9 +170,6 @@ def test_a_controller_finds_its_own_reservation_after_a_power_cut(storage: Stora
     assert storage.shelf.holders()[:3] == [None] * 3
 
 
-# ---- monitor -------------------------------------------------------------------------------------------------------------
-
-
 def test_a_controller_that_was_frozen_stops_though_lvm_can_read_nothing(storage: Storage) -> None:
     c1, c2 = storage.c1, storage.c2
     storage(c1, "start")
@@ -184,7 +181,9 @@ def test_a_controller_that_was_frozen_stops_though_lvm_can_read_nothing(storage:
     c1.breaks("vgchange")
     c1.calls()
     assert storage(c1, "stop") == (0, "")
-    assert "dmsetup remove --noudevsync vmd11-lun vmd11-home" in [call.replace("home vmd11-lun", "lun vmd11-home") for call in c1.calls()]
+    assert "dmsetup remove --noudevsync vmd11-lun vmd11-home" in [
+        call.replace("home vmd11-lun", "lun vmd11-home") for call in c1.calls()
+    ]
     assert writers(storage) == "c2"
 
 
@@ -222,7 +221,9 @@ def asleep(storage: Storage, monkeypatch: pytest.MonkeyPatch, what: Callable[[],
     """What happens while the agent waits for a disk."""
     module = storage.modules["raid_set"]
     monkeypatch.setattr(module, "LATE_SECONDS", PATIENCE_SECONDS)
-    waiting = SimpleNamespace(sleep=lambda seconds: what(), clock_gettime=time.clock_gettime, CLOCK_BOOTTIME=time.CLOCK_BOOTTIME)
+    waiting = SimpleNamespace(
+        sleep=lambda seconds: what(), clock_gettime=time.clock_gettime, CLOCK_BOOTTIME=time.CLOCK_BOOTTIME
+    )
     monkeypatch.setattr(module, "time", waiting)
 
 
@@ -256,7 +257,11 @@ def test_a_disk_is_replaced_while_the_set_runs(storage: Storage) -> None:
 
 @pytest.mark.parametrize(
     "name, value, word",
-    [("array_state", "inactive", "in part only"), ("array_state", "broken", "more disks"), ("dev-sda/state", "faulty", "more disks")],
+    [
+        ("array_state", "inactive", "in part only"),
+        ("array_state", "broken", "more disks"),
+        ("dev-sda/state", "faulty", "more disks"),
+    ],
 )
 def test_what_the_monitor_finds(storage: Storage, name: str, value: str, word: str) -> None:
     storage(storage.c1, "start")
@@ -268,7 +273,9 @@ def test_what_the_monitor_finds(storage: Storage, name: str, value: str, word: s
 
 def test_a_volume_group_that_was_taken_away(storage: Storage) -> None:
     storage(storage.c1, "start")
-    write_group(storage.shelf.root / "array", "vmd11", "c2", ["lun"], at=65536 - 40)  # the text goes on at the ring's beginning
+    write_group(
+        storage.shelf.root / "array", "vmd11", "c2", ["lun"], at=65536 - 40
+    )  # the text goes on at the ring's beginning
     code, reason = storage(storage.c1, "monitor")
     assert code == 1 and reason == "the volume group vmd11 belongs to c2, not to c1"
 
@@ -276,7 +283,9 @@ def test_a_volume_group_that_was_taken_away(storage: Storage) -> None:
 def test_a_volume_group_gets_its_system_id_later_and_a_slow_lvm_moves_no_set(storage: Storage) -> None:
     c2 = storage.c2
     storage(c2, "start")
-    write_group(storage.shelf.root / "array", "vmd11", "c1", ["lun", "home"])  # as a takeover without LVM's commands leaves it
+    write_group(
+        storage.shelf.root / "array", "vmd11", "c1", ["lun", "home"]
+    )  # as a takeover without LVM's commands leaves it
     (c2.root / "run/makeRAID-md11-former").write_text("c1 0\n")
     c2.breaks("vgchange .*--systemid")
     assert storage(c2, "monitor") == storage(c2, "monitor") == (0, "")
@@ -284,9 +293,6 @@ def test_a_volume_group_gets_its_system_id_later_and_a_slow_lvm_moves_no_set(sto
     c2.calls()
     assert storage(c2, "monitor") == (0, "") and any("--systemid c2" in call for call in c2.calls())
     assert storage(c2, "monitor") == (0, "") and not any("--systemid" in call for call in c2.calls())
-
-
-# ---- the write cache -----------------------------------------------------------------------------------------------------
 
 
 def test_the_write_cache_answers_only_while_two_controllers_have_it(storage: Storage) -> None:

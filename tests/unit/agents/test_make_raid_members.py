@@ -136,9 +136,6 @@ def test_a_replaced_disk_that_cannot_be_found_is_started_without(storage: Storag
     assert any("--run" in call for call in storage.c2.calls())
 
 
-# ---- a disk that asks for another try ------------------------------------------------------------------------------------
-
-
 @pytest.fixture
 def dead(storage: Storage) -> Storage:
     """c1 served the set, and has lost its power."""
@@ -171,18 +168,20 @@ def test_a_disk_that_answers_late_does_not_end_the_set(dead: Storage) -> None:
     assert not dead.shelf.disks[1].may_write("c1")
 
 
-# ---- a disk is missing, and the controller dies in the midst of writes -----------------------------------------------------
-
-
 def test_the_way_out_is_told_with_its_risk(storage: Storage) -> None:
     storage.starts_programs = True
-    told = "mdadm: /dev/md11 assembled from 2 drives - not enough to start the array while not clean - consider --force."
+    told = (
+        "mdadm: /dev/md11 assembled from 2 drives - not enough to start the array while not clean - consider --force."
+    )
     (storage.c1.root / "bin/mdadm").write_text(f"#!/bin/sh\necho '{told}' >&2; exit 1\n")
     storage.c1.unplug(1)
     code, reason = storage(storage.c1, "start")
     array, disks = f"{storage.c1.root}/dev/md11", " ".join(f"{storage.c1.root}/dev/sd{each}" for each in "ac")
     assert code == 1 and "may be damaged" in reason
-    assert f"mdadm --assemble --run --force {array} {disks} && mdadm --stop {array}; then crm resource cleanup md11" in reason
+    assert (
+        f"mdadm --assemble --run --force {array} {disks} && mdadm --stop {array}; then crm resource cleanup md11"
+        in reason
+    )
 
 
 @pytest.mark.parametrize("policy, is_told", [("bitmap", True), ("resync", True), ("ppl", False), ("journal", False)])
@@ -193,7 +192,9 @@ def test_the_monitor_says_what_the_set_could_not_bear(storage: Storage, policy: 
     for action in ("idle", "recover"):
         storage.c1.md("sync_action").write_text(f"{action}\n")
         code, reason = storage(storage.c1, "monitor")
-        assert code == DEGRADED and ("be taken over from a controller that dies while clients write" in reason) == is_told
+        assert (
+            code == DEGRADED and ("be taken over from a controller that dies while clients write" in reason) == is_told
+        )
 
 
 def test_a_set_that_was_renamed_gets_its_new_name_on_the_disks(storage: Storage) -> None:
@@ -213,6 +214,8 @@ def test_a_renaming_that_was_cut_off_goes_on(storage: Storage) -> None:
     """A disk has the new name, the others and the volume group still have the old one."""
     write(storage, 1, md_superblock("md12", "u11", 1))
     storage.c1.breaks("^vgrename")
-    assert "vgrename failed" in storage(storage.c1, "start", set="md12", former="md11")[1] and is_clean(storage, storage.c1)
+    assert "vgrename failed" in storage(storage.c1, "start", set="md12", former="md11")[1] and is_clean(
+        storage, storage.c1
+    )
     storage.c1.breaks()
     assert storage(storage.c1, "start", set="md12", former="md11") == (0, "")

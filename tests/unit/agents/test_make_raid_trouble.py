@@ -16,8 +16,6 @@ from tests.waiting import PATIENCE_SECONDS
 from .conftest import AgentRig
 from .storage_shelf import AGENT, MEBIBYTE, Storage, is_clean, md_superblock, writers
 
-# ---- steps that fail -----------------------------------------------------------------------------------------------------
-
 STEPS = ("drbdadm primary", "mdadm --assemble", "vgchange .*--systemid", "vgchange .*--activate y")
 
 
@@ -39,7 +37,9 @@ def test_nobody_is_told_to_force_an_array(storage: Storage) -> None:
     """mdadm advises it for an old journal; the other controller has the right one."""
     storage.starts_programs = True
     program = storage.c1.root / "bin/mdadm"
-    program.write_text('#!/bin/sh\necho "Not safe to assemble with missing or stale journal device, consider --force." >&2; exit 1\n')
+    program.write_text(
+        '#!/bin/sh\necho "Not safe to assemble with missing or stale journal device, consider --force." >&2; exit 1\n'
+    )
     code, reason = storage(storage.c1, "start")
     assert code == 1 and "stale journal device, --force would lose data" in reason
 
@@ -120,9 +120,6 @@ def test_a_cut_cable_is_no_reservation_given_up(storage: Storage) -> None:
         assert code == 1 and "no reservation of md11 can be given up" in reason
 
 
-# ---- what is refused -----------------------------------------------------------------------------------------------------
-
-
 def in_use(storage: Storage) -> None:
     (storage.c1.root / "sys/class/block/sdb/holders/md127").touch()
 
@@ -188,13 +185,21 @@ def no_shelf(storage: Storage) -> None:
 @pytest.mark.parametrize(
     "spoil, word",
     [
-        (in_use, "wwn-1 is in use by md127"), (partition_in_use, "wwn-1 is in use by dm-7"), (mounted, "wwn-1 is in use by a file system"),
-        (other_cluster, "wwn-1 is reserved by another cluster"), (other_program, "wwn-1 is reserved by another cluster or program"),
-        (not_shared, "two controllers cannot share it"), (other_array, "wwn-1 belongs to the array md21, not to md11"),
-        (same_name, "two arrays that are both called md11"), (empty, "mdadm --create"), (name_taken, "an array of other disks"),
-        (partition, "name that"), (multipath, "name the disk below it"), (no_shelf, "are the shelf and its cables in order"),
+        (in_use, "wwn-1 is in use by md127"),
+        (partition_in_use, "wwn-1 is in use by dm-7"),
+        (mounted, "wwn-1 is in use by a file system"),
+        (other_cluster, "wwn-1 is reserved by another cluster"),
+        (other_program, "wwn-1 is reserved by another cluster or program"),
+        (not_shared, "two controllers cannot share it"),
+        (other_array, "wwn-1 belongs to the array md21, not to md11"),
+        (same_name, "two arrays that are both called md11"),
+        (empty, "mdadm --create"),
+        (name_taken, "an array of other disks"),
+        (partition, "name that"),
+        (multipath, "name the disk below it"),
+        (no_shelf, "are the shelf and its cables in order"),
     ],
-)  # fmt: skip
+)
 def test_a_start_that_is_refused_touches_nothing(storage: Storage, spoil: object, word: str) -> None:
     assert callable(spoil)
     spoil(storage)
@@ -221,7 +226,14 @@ def test_disks_of_different_size(storage: Storage) -> None:
 def test_a_volume_group_that_is_damaged(storage: Storage) -> None:
     array = storage.shelf.root / "array"
     whole = array.read_bytes()
-    for at in (512, 512 + 32 + 40 + 32, 4096 + 4, 4096 + 32, 4096 + 40, 4096 + 48):  # label, place and head of the area, its text's place
+    for at in (
+        512,
+        512 + 32 + 40 + 32,
+        4096 + 4,
+        4096 + 32,
+        4096 + 40,
+        4096 + 48,
+    ):  # label, place and head of the area, its text's place
         array.write_bytes(whole[:at] + b"\xff" * 8 + whole[at + 8 :])
         code, reason = storage(storage.c1, "start")
         assert code == 1 and "there is no volume group on" in reason
@@ -240,13 +252,18 @@ def test_what_else_a_controller_lacks(storage: Storage) -> None:
 @pytest.mark.parametrize(
     "parameters, word",
     [
-        ({"disks": ""}, "names 0 disks"), ({"disks": "/dev/sda"}, "names 1 disks"), ({"set": ""}, "either set="),
+        ({"disks": ""}, "names 0 disks"),
+        ({"disks": "/dev/sda"}, "names 1 disks"),
+        ({"set": ""}, "either set="),
         ({"set": "data"}, "as in md11"),
-        ({"set": "md11/../x"}, "as in md11"), ({"disks": "sda sdb"}, "no device"), ({"journal": "drbd11"}, "no device"),
-        ({"controller": "c1", "set": "md11"}, "either set="), ({"controller": "c1", "disks": "/dev/sda"}, "goes without disks="),
+        ({"set": "md11/../x"}, "as in md11"),
+        ({"disks": "sda sdb"}, "no device"),
+        ({"journal": "drbd11"}, "no device"),
+        ({"controller": "c1", "set": "md11"}, "either set="),
+        ({"controller": "c1", "disks": "/dev/sda"}, "goes without disks="),
         ({"controller": "../c1"}, "no node's name"),
     ],
-)  # fmt: skip
+)
 def test_parameters_that_cannot_be(storage: Storage, parameters: dict[str, str], word: str) -> None:
     for action in ("start", "monitor", "validate-all"):
         code, reason = storage(storage.c1, action, **parameters)
@@ -258,14 +275,13 @@ def test_one_disk_by_two_names(storage: Storage) -> None:
     assert code == 6 and reason.endswith("are the same disk")
 
 
-# ---- as a program --------------------------------------------------------------------------------------------------------
-
-
 def run(action: str, tmp_path: Path, **parameters: str) -> subprocess.CompletedProcess[str]:
     """On a machine that has neither the tools nor the disks."""
     environment = {"PATH": "/nonexistent", "HA_RSCTMP": str(tmp_path), "OCF_RESKEY_CRM_meta_on_node": "c1"}
     environment |= {f"OCF_RESKEY_{name}": value for name, value in parameters.items()}
-    return subprocess.run([AGENT, action], env=environment, capture_output=True, text=True, check=False, timeout=PATIENCE_SECONDS)
+    return subprocess.run(
+        [AGENT, action], env=environment, capture_output=True, text=True, check=False, timeout=PATIENCE_SECONDS
+    )
 
 
 def test_a_machine_that_is_no_controller(tmp_path: Path) -> None:
@@ -293,8 +309,12 @@ def test_metadata_names_its_actions_and_parameters(tmp_path: Path) -> None:
     actions = {action.get("name") for action in root.iter("action")}
     assert actions == {"start", "stop", "monitor", "reload-agent", "meta-data", "validate-all"}
     assert {each.get("name"): each.get("reloadable") for each in root.iter("parameter")} == {
-        "set": None, "disks": "1", "journal": None, "former": None, "controller": None,
-    }  # fmt: skip
+        "set": None,
+        "disks": "1",
+        "journal": None,
+        "former": None,
+        "controller": None,
+    }
     assert run("nonsense", tmp_path).returncode == 3
     assert os.access(AGENT, os.X_OK) and not any(os.access(each, os.X_OK) for each in AGENT.parent.glob("*.py"))
 
@@ -304,7 +324,9 @@ def test_the_distributions_agents_of_the_same_provider_come_first(rig: AgentRig)
     own = AGENT.parents[1]
     settings = msgspec.structs.replace(rig.settings, resource_directories=(own,))
     theirs = rig.program("ocf/resource.d/heartbeat/IPaddr2", "")
-    assert [each.name for each in sorted(AGENT.parent.iterdir()) if each.is_file() and os.access(each, os.X_OK)] == ["makeRAID"]
+    assert [each.name for each in sorted(AGENT.parent.iterdir()) if each.is_file() and os.access(each, os.X_OK)] == [
+        "makeRAID"
+    ]
     assert find(settings, "ocf", "heartbeat", "IPaddr2") == str(theirs)
     assert find(settings, "ocf", "heartbeat", "makeRAID") == str(AGENT)
     another = rig.program("ocf/resource.d/heartbeat/makeRAID", "")

@@ -23,7 +23,9 @@ class Port:
     def __init__(self, agent: ModuleType, monkeypatch: pytest.MonkeyPatch) -> None:
         self.agent, self._patch = agent, monkeypatch
         self.links, self.told, self.now = [True], list[str](), 100.0
-        monkeypatch.setattr(agent, "has_link", lambda interface: self.links.pop(0) if len(self.links) > 1 else self.links[0])
+        monkeypatch.setattr(
+            agent, "has_link", lambda interface: self.links.pop(0) if len(self.links) > 1 else self.links[0]
+        )
         monkeypatch.setattr(agent, "clock", lambda: self.now)
         monkeypatch.setattr(agent, "tell", lambda *words: self.told.append(" ".join(words)))
 
@@ -118,7 +120,9 @@ def test_a_cluster_that_takes_no_attribute_is_no_reason_to_stop_or_fence(
     assert port("monitor") == 7
 
 
-def test_a_full_disk_is_no_reason_to_stop(port: Port, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_full_disk_is_no_reason_to_stop(
+    port: Port, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
     """A port that is started again deletes its attribute, and the storage sets move."""
 
     def full(path: str, mode: str = "r") -> TextIO:
@@ -133,8 +137,16 @@ def test_a_full_disk_is_no_reason_to_stop(port: Port, monkeypatch: pytest.Monkey
     assert port("start") == 1 and "ocf-exit-reason:" in capsys.readouterr().err
 
 
-def test_metadata_lists_the_actions_and_others_are_unimplemented(port: Port, capsys: pytest.CaptureFixture[str]) -> None:
+def test_metadata_lists_the_actions_and_others_are_unimplemented(
+    port: Port, capsys: pytest.CaptureFixture[str]
+) -> None:
     assert port("meta-data") == 0
     root = ElementTree.fromstring(capsys.readouterr().out)
-    assert {action.get("name") for action in root.iter("action")} == {"start", "stop", "monitor", "meta-data", "validate-all"}
+    assert {action.get("name") for action in root.iter("action")} == {
+        "start",
+        "stop",
+        "monitor",
+        "meta-data",
+        "validate-all",
+    }
     assert port("nonsense") == 3

@@ -61,7 +61,9 @@ class Server:
         home.mkdir()
         (home / "info").write_text(f'clientid: 0x1\naddress: "10.0.0.5:700"\nname: "{name}"\nminor version: 2\n')
         place = f"{os.major(device):02x}:{os.minor(device):02x}:13"
-        (home / "states").write_text(f'- 0x01: {{ type: open, access: rw, deny: --, superblock: "{place}", filename: "a" }}\n')
+        (home / "states").write_text(
+            f'- 0x01: {{ type: open, access: rw, deny: --, superblock: "{place}", filename: "a" }}\n'
+        )
 
     def known(self) -> set[bytes]:
         return {bytes(row[0]) for row in self.database.execute('select id from "rec-0000000000000003"')}
@@ -163,7 +165,9 @@ def test_a_file_system_that_cannot_be_written_is_no_harm_to_the_others(
     assert server(action, directories=both) == 0
     assert (other / ".nfs-clients").read_text() == f"{b'desk'.hex()}\n"
     assert capsys.readouterr().err == f"{server.files}/.nfs-clients: Read-only file system\n"
-    assert server.known() == ({b"desk"} if action == "monitor" else set()), "the server does not wait for those who have left"
+    assert server.known() == ({b"desk"} if action == "monitor" else set()), (
+        "the server does not wait for those who have left"
+    )
 
 
 def test_a_file_system_that_gives_no_answer_is_no_harm_to_the_others(server: Server) -> None:
@@ -199,7 +203,9 @@ def test_what_users_put_in_its_place_is_not_read(server: Server) -> None:
     assert server("monitor") == 0 and record.read_text() == b"new".hex() + "\n" and other.read_text() == b"desk".hex()
 
 
-def test_clients_that_cannot_be_recorded_are_no_reason_to_fail(server: Server, capsys: pytest.CaptureFixture[str]) -> None:
+def test_clients_that_cannot_be_recorded_are_no_reason_to_fail(
+    server: Server, capsys: pytest.CaptureFixture[str]
+) -> None:
     (server.files / ".nfs-clients").write_text(b"desk".hex())
     (server.root / "main.sqlite").write_bytes(b"no database" * 100)
     assert server("start") == 0 and "do not get their locks back" in capsys.readouterr().err
@@ -210,17 +216,21 @@ def test_clients_that_cannot_be_recorded_are_no_reason_to_fail(server: Server, c
 @pytest.mark.parametrize(
     "parameters, word",
     [
-        ({"directories": ""}, "whole paths"), ({"directories": "srv"}, "whole paths"), ({"server": "a b"}, "a name of"),
+        ({"directories": ""}, "whole paths"),
+        ({"directories": "srv"}, "whole paths"),
+        ({"server": "a b"}, "a name of"),
         ({"grace": "5"}, "from 30 to"),
     ],
-)  # fmt: skip
+)
 def test_parameters_that_cannot_be(
     server: Server, parameters: dict[str, str], word: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert server("start", **parameters) == 6 and word in capsys.readouterr().err and server.calls == []
 
 
-def test_metadata_lists_the_parameters_and_unknown_actions_are_unimplemented(server: Server, capsys: pytest.CaptureFixture[str]) -> None:
+def test_metadata_lists_the_parameters_and_unknown_actions_are_unimplemented(
+    server: Server, capsys: pytest.CaptureFixture[str]
+) -> None:
     assert server("meta-data") == 0
     root = ElementTree.fromstring(capsys.readouterr().out)
     assert {each.get("name") for each in root.iter("parameter")} == {"directories", "server", "grace"}
@@ -236,7 +246,11 @@ def connected(server: Server, address: str) -> Iterator[tuple[socket.socket, soc
         pytest.skip(f"this machine has no {address}: {error}")
     port = listening.getsockname()[1]
     (server.root / "nfsd/portlist").write_text(f"udp 1\ntcp {port}\n")
-    with listening, socket.create_connection((address, port), PATIENCE_SECONDS) as client, listening.accept()[0] as served:
+    with (
+        listening,
+        socket.create_connection((address, port), PATIENCE_SECONDS) as client,
+        listening.accept()[0] as served,
+    ):
         yield client, served
 
 
@@ -278,7 +292,10 @@ def test_a_client_that_is_back_replaces_its_old_connection(server: Server) -> No
     server("start")
     with connected(server, "127.0.0.2") as (client, _):
         assert server("monitor") == 0
-        assert set(record.read_text().split()) == {away, f"127.0.0.2,{client.getpeername()[1]},127.0.0.1,{client.getsockname()[1]}"}
+        assert set(record.read_text().split()) == {
+            away,
+            f"127.0.0.2,{client.getpeername()[1]},127.0.0.1,{client.getsockname()[1]}",
+        }
 
 
 def test_clients_are_woken_when_their_address_has_come(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -297,7 +314,10 @@ def test_clients_are_woken_when_their_address_has_come(server: Server, monkeypat
     assert server("start") == 0
     (waking,) = server.background
     waking()
-    assert Counter(asked) == {"10.0.0.12": 20 + server.agent.TICKLES, "10.0.0.11": 90} and tickled == [own] * server.agent.TICKLES
+    assert (
+        Counter(asked) == {"10.0.0.12": 20 + server.agent.TICKLES, "10.0.0.11": 90}
+        and tickled == [own] * server.agent.TICKLES
+    )
     assert server("stop") == 0
     waking()
     assert len(asked) == 110 + server.agent.TICKLES, "a set that has left calls nobody"
@@ -317,12 +337,18 @@ def test_a_record_that_is_no_text_fails_no_stop(server: Server, record: str) -> 
     assert (server.files / ".nfs-clients").read_text() == f"{b'desk'.hex()}\n"
 
 
-def test_what_hinders_the_waking_fails_nothing(server: Server, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+def test_what_hinders_the_waking_fails_nothing(
+    server: Server, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
     """The table of a very busy machine is read only in part, and it may have no room for another process."""
     (server.root / "nfsd/portlist").write_text("tcp 2049\n")
-    (table := server.root / "tcp").write_text("  sl  local_address\n 0: 0100007F:0801 0100007F:02BC 01 0\n 1: 0100007F:0801 010")
+    (table := server.root / "tcp").write_text(
+        "  sl  local_address\n 0: 0100007F:0801 0100007F:02BC 01 0\n 1: 0100007F:0801 010"
+    )
     monkeypatch.setattr(server.agent, "SOCKETS", {socket.AF_INET: str(table)})
-    assert server("start") == server("monitor") == 0 and (server.files / ".nfs-connections").read_text().endswith(",700\n")
+    assert server("start") == server("monitor") == 0 and (server.files / ".nfs-connections").read_text().endswith(
+        ",700\n"
+    )
 
     def refused(work: object) -> None:
         raise OSError(errno.EAGAIN, os.strerror(errno.EAGAIN))
@@ -335,7 +361,9 @@ def test_the_start_does_not_wait_for_the_waking(tmp_path: Path) -> None:
     """Who reads the agent's output would wait until nobody can write any more."""
     os.mkfifo(pipe := tmp_path / "pipe")
     program = "import runpy, sys; runpy.run_path(sys.argv[1])['in_background'](lambda: open(sys.argv[2], 'wb', 0).write(b'woken'))"
-    subprocess.run([sys.executable, "-c", program, AGENT, pipe], capture_output=True, check=True, timeout=PATIENCE_SECONDS)
+    subprocess.run(
+        [sys.executable, "-c", program, AGENT, pipe], capture_output=True, check=True, timeout=PATIENCE_SECONDS
+    )
     assert pipe.read_text() == "woken"
 
 

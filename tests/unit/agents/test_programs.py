@@ -49,14 +49,36 @@ def out_of(folder: str, root: Path) -> str:
 @pytest.mark.parametrize(
     ("agent_class", "provider", "name"),
     [
-        ("stonith", None, "poweroff"), ("stonith", None, "fence_"), ("stonith", None, "fence_virtd"), ("stonith", None, "../sbin/fence_x"),
-        ("stonith", None, "fence_x/../poweroff"), ("stonith", None, "external/ssh"), ("stonith", None, "fence_x\n"),
-        ("ocf", None, "x"), ("ocf", "", "x"), ("ocf", ".", "x"), ("ocf", "..", "x"), ("ocf", "a/b", "x"), ("ocf", "p", ""),
-        ("ocf", "p", "."), ("ocf", "p", ".."), ("ocf", "p", "x/y"), ("ocf", "p", "x\0"), ("ocf", "p", "x" * 300), ("ocf", "p" * 300, "x"),
-        ("ocf", "p", "-x"), ("ocf", "p", ".hidden"), ("lsb", None, "../../bin/sh"), ("lsb", None, ""), ("service", None, "a/b"),
-        ("service", None, ".."), ("systemd", None, "x"), ("odd", None, "x"), ("", None, ""),
+        ("stonith", None, "poweroff"),
+        ("stonith", None, "fence_"),
+        ("stonith", None, "fence_virtd"),
+        ("stonith", None, "../sbin/fence_x"),
+        ("stonith", None, "fence_x/../poweroff"),
+        ("stonith", None, "external/ssh"),
+        ("stonith", None, "fence_x\n"),
+        ("ocf", None, "x"),
+        ("ocf", "", "x"),
+        ("ocf", ".", "x"),
+        ("ocf", "..", "x"),
+        ("ocf", "a/b", "x"),
+        ("ocf", "p", ""),
+        ("ocf", "p", "."),
+        ("ocf", "p", ".."),
+        ("ocf", "p", "x/y"),
+        ("ocf", "p", "x\0"),
+        ("ocf", "p", "x" * 300),
+        ("ocf", "p" * 300, "x"),
+        ("ocf", "p", "-x"),
+        ("ocf", "p", ".hidden"),
+        ("lsb", None, "../../bin/sh"),
+        ("lsb", None, ""),
+        ("service", None, "a/b"),
+        ("service", None, ".."),
+        ("systemd", None, "x"),
+        ("odd", None, "x"),
+        ("", None, ""),
     ],
-)  # fmt: skip
+)
 def test_what_is_no_name_of_an_agent_has_no_program(agent_class: str, provider: str | None, name: str) -> None:
     with pytest.raises(NoSuchAgent, match="is not the name of an agent"):
         programs.program(FOLDERS, agent_class, provider, name, lambda path: True)
@@ -67,10 +89,16 @@ def test_an_agent_is_looked_for_in_the_folders_of_its_class() -> None:
         return programs.program(FOLDERS, agent_class, provider, name, lambda path: path in there)
 
     assert found("ocf", "heartbeat", "IPaddr2", "/b/heartbeat/IPaddr2") == "/b/heartbeat/IPaddr2"
-    assert found("ocf", "heartbeat", "IPaddr2", "/a/heartbeat/IPaddr2", "/b/heartbeat/IPaddr2") == "/a/heartbeat/IPaddr2"
+    assert (
+        found("ocf", "heartbeat", "IPaddr2", "/a/heartbeat/IPaddr2", "/b/heartbeat/IPaddr2") == "/a/heartbeat/IPaddr2"
+    )
     assert found("stonith", None, "fence_ipmilan", "/usr/sbin/fence_ipmilan") == "/usr/sbin/fence_ipmilan"
-    assert found("lsb", None, "apache2", "/i/apache2") == found("service", None, "apache2", "/i/apache2") == "/i/apache2"
-    assert found("service", None, "a+b", "/i/a+b") == "/i/a+b" and programs.is_name("systemd", r"dev-disk-by\x2dlabel-x.swap")
+    assert (
+        found("lsb", None, "apache2", "/i/apache2") == found("service", None, "apache2", "/i/apache2") == "/i/apache2"
+    )
+    assert found("service", None, "a+b", "/i/a+b") == "/i/a+b" and programs.is_name(
+        "systemd", r"dev-disk-by\x2dlabel-x.swap"
+    )
     with pytest.raises(NoSuchAgent, match="ocf:p:x is not installed: no p/x in /a, /b"):
         found("ocf", "p", "x")
     with pytest.raises(NoSuchAgent, match="stonith:fence_x is not installed: no fence_x in /f, /usr/sbin"):
@@ -79,8 +107,18 @@ def test_an_agent_is_looked_for_in_the_folders_of_its_class() -> None:
 
 def test_the_manager_runs_agents_only(rig: AgentRig, ran: Callable[[], list[str]]) -> None:
     up = out_of(str(rig.root / "ocf/resource.d"), rig.root)
-    names = ("stonith:probe", "stonith:fence_virtd", f"stonith:{up}/probe", f"ocf:{up}:probe", f"ocf:test:{up}/probe", f"lsb:{up}/probe",
-             f"service:{up}/probe", f"systemd:{up}/probe", "ocf:test:" + "x" * 300, "service:" + "x" * 300)  # fmt: skip
+    names = (
+        "stonith:probe",
+        "stonith:fence_virtd",
+        f"stonith:{up}/probe",
+        f"ocf:{up}:probe",
+        f"ocf:test:{up}/probe",
+        f"lsb:{up}/probe",
+        f"service:{up}/probe",
+        f"systemd:{up}/probe",
+        "ocf:test:" + "x" * 300,
+        "service:" + "x" * 300,
+    )
     for loaded in rig.run(*(fx.LoadMetadata(agent=name) for name in names)):
         assert isinstance(loaded, ev.MetadataLoaded) and loaded.xml is None and " is not the name of " in loaded.error
     runs = [agent(name=f"{up}/probe", key=kind, agent_class=kind) for kind in ("ocf", "lsb", "service", "systemd")]
@@ -111,13 +149,21 @@ def test_commands_run_agents_only(rig: AgentRig, ran: Callable[[], list[str]], m
     assert len(ran()) == 1
 
 
-def test_lists_stay_in_the_folders(rig: AgentRig, ran: Callable[[], list[str]], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_lists_stay_in_the_folders(
+    rig: AgentRig, ran: Callable[[], list[str]], monkeypatch: pytest.MonkeyPatch
+) -> None:
     environ = {"OCF_ROOT": str(rig.root / "ocf")}
     monkeypatch.setattr(agents, "FENCE_DIRECTORIES", (str(rig.root / "fence"),))
     rig.fence("")
     assert agents.agents(environ, "ocf", "test") == agents.agents(environ, "ocf") == ["known"]
-    assert agents.agents(environ, "ocf", "..") == agents.agents(environ, "ocf", out_of(environ["OCF_ROOT"], rig.root)) == []
-    assert {"fence_x"} == {each for each in agents.agents(environ, "stonith") if not os.path.exists(f"agents/fence/{each}")}
+    assert (
+        agents.agents(environ, "ocf", "..")
+        == agents.agents(environ, "ocf", out_of(environ["OCF_ROOT"], rig.root))
+        == []
+    )
+    assert {"fence_x"} == {
+        each for each in agents.agents(environ, "stonith") if not os.path.exists(f"agents/fence/{each}")
+    }
 
 
 def test_nobody_is_asked_where_the_configuration_is_imagined(rig: AgentRig, ran: Callable[[], list[str]]) -> None:
@@ -133,5 +179,10 @@ def test_nobody_is_asked_where_the_configuration_is_imagined(rig: AgentRig, ran:
 def test_plugins_of_heartbeat_are_known_by_their_names(monkeypatch: pytest.MonkeyPatch) -> None:
     assert programs.plugin("external/ssh") == f"{programs.PLUGIN_DIRECTORY}/external/ssh"
     assert programs.plugin("apcmaster") == f"{programs.PLUGIN_DIRECTORY}/apcmaster"
-    assert not any(map(programs.plugin, ("", "/", "/x", "external/", "/etc/passwd", "external/../../x", "a/b/c", "..", "external/x\0")))
+    assert not any(
+        map(
+            programs.plugin,
+            ("", "/", "/x", "external/", "/etc/passwd", "external/../../x", "a/b/c", "..", "external/x\0"),
+        )
+    )
     assert AgentBook({}).metadata("stonith:external/ssh") is None

@@ -10,13 +10,18 @@ from .conftest import AgentRig, agent
 
 METADATA = (
     'test "$1" = meta-data && {{ {pause} echo "<resource-agent name=\'x\'><version>{api}</version>'
-    "<actions><action name='{action}'/></actions></resource-agent>\"; exit 0; }}; echo \"$1\"; exit 0"
+    '<actions><action name=\'{action}\'/></actions></resource-agent>"; exit 0; }}; echo "$1"; exit 0'
 )
 
 
 @pytest.mark.parametrize(
     ("api", "action", "called"),
-    [("1.0", "reload", "reload\n"), ("1.1", "reload-agent", "reload-agent\n"), ("1.1", "reload", ""), ("1.0", "start", "")],
+    [
+        ("1.0", "reload", "reload\n"),
+        ("1.1", "reload-agent", "reload-agent\n"),
+        ("1.1", "reload", ""),
+        ("1.0", "start", ""),
+    ],
 )
 def test_the_agent_hears_its_own_word(rig: AgentRig, api: str, action: str, called: str) -> None:
     rig.ocf(METADATA.format(api=api, action=action, pause=""))

@@ -60,11 +60,15 @@ def play(rig: AgentRig, scene: Callable[[Ask], Awaitable[None]], text: str | Non
         runner = AgentRunner(asyncio.get_running_loop(), got.put_nowait, rig.settings)  # type: ignore[arg-type]
         runner.prepare()
 
-        async def ask(operation: str, *more: fx.KillAgent | fx.RunAgent, timeout_ms: int = 60_000, **parameters: str) -> ev.AgentExited:
+        async def ask(
+            operation: str, *more: fx.KillAgent | fx.RunAgent, timeout_ms: int = 60_000, **parameters: str
+        ) -> ev.AgentExited:
             effects = (agent(operation, timeout_ms=timeout_ms, parameters=parameters), *more)
             for effect in effects:
                 runner.perform(effect)
-            answers = [await asyncio.wait_for(got.get(), PATIENCE_SECONDS) for each in effects if isinstance(each, fx.RunAgent)]
+            answers = [
+                await asyncio.wait_for(got.get(), PATIENCE_SECONDS) for each in effects if isinstance(each, fx.RunAgent)
+            ]
             return next(answer for answer in answers if answer.key == "k")
 
         assert (await ask("monitor")).rc == 7
@@ -103,7 +107,8 @@ def test_how_an_action_may_end(rig: AgentRig) -> None:
 
 
 @pytest.mark.parametrize(
-    ("given", "code", "reason"), [("None", 0, "w"), ("True", 1, "w"), ("-1", 255, "w"), ("'ocf-exit-reason:no'", 1, "no")]
+    ("given", "code", "reason"),
+    [("None", 0, "w"), ("True", 1, "w"), ("-1", 255, "w"), ("'ocf-exit-reason:no'", 1, "no")],
 )
 def test_what_main_returns_means_what_it_means_to_python(rig: AgentRig, given: str, code: int, reason: str) -> None:
     async def scene(ask: Ask) -> None:
@@ -152,7 +157,9 @@ def test_one_that_has_died_while_it_waited_is_not_used(rig: AgentRig) -> None:
     play(rig, scene)
 
 
-def test_one_that_dies_before_it_is_asked_leaves_the_action_to_another(rig: AgentRig, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_one_that_dies_before_it_is_asked_leaves_the_action_to_another(
+    rig: AgentRig, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """It was alive when it was looked at."""
 
     async def scene(ask: Ask) -> None:
@@ -177,7 +184,9 @@ def test_an_agent_that_does_not_say_that_it_can_is_started_each_time(rig: AgentR
 
 def test_a_module_beside_the_agent_counts_also_where_a_link_leads_to_both(rig: AgentRig) -> None:
     """As the installation makes them."""
-    begin = "sys.dont_write_bytecode = True\nsys.path[:0] = [os.path.dirname(os.path.realpath(__file__))]\nimport beside\n"
+    begin = (
+        "sys.dont_write_bytecode = True\nsys.path[:0] = [os.path.dirname(os.path.realpath(__file__))]\nimport beside\n"
+    )
     body = BODY.replace("count = 0", f"{begin}count = 0")
     home = rig.program("real/x", body.replace("return 7", "return beside.code")).parent
     (home / "beside.py").write_text("code = 7\n")
@@ -203,7 +212,9 @@ def test_an_answer_that_is_too_long_is_cut_off(rig: AgentRig) -> None:
     play(rig, scene, BODY.replace("    match sys", "    print('x' * 2_000_000)\n    match sys"))
 
 
-def test_the_number_of_one_that_was_killed_is_not_asked_for_again(rig: AgentRig, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_number_of_one_that_was_killed_is_not_asked_for_again(
+    rig: AgentRig, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """It may be another action's by then, whose end would be lost."""
     asked: list[int] = []
     wait = os.waitpid

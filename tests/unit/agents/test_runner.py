@@ -30,9 +30,7 @@ def eventually_dead(pid: int) -> bool:
 
 
 def test_code_reason_and_output(rig: AgentRig) -> None:
-    rig.ocf(
-        'echo out; echo "ocf-exit-reason:first" >&2; echo "ocf-exit-reason: last one " >&2; echo noise >&2; exit 7'
-    )
+    rig.ocf('echo out; echo "ocf-exit-reason:first" >&2; echo "ocf-exit-reason: last one " >&2; echo noise >&2; exit 7')
     exited = rig.exited(agent())
     assert (exited.rc, exited.reason, exited.output, exited.timed_out) == (7, "last one", "out\n", False)
     assert exited.errors.endswith("noise\n") and exited.started_at > 1_000_000_000 and exited.execution_ms < 60_000
@@ -40,8 +38,10 @@ def test_code_reason_and_output(rig: AgentRig) -> None:
 
 @pytest.mark.parametrize("operation", ["start", "monitor"])  # with a keeper and without
 def test_what_the_process_is_like(rig: AgentRig, operation: str) -> None:
-    rig.ocf('echo "$1 $(pwd) $(umask) $(readlink /proc/self/fd/0) $(ls /proc/self/fd | wc -l)"\n'
-              'echo $$ $(cut -d" " -f5 /proc/$$/stat); grep SigIgn /proc/$$/status')  # fmt: skip
+    rig.ocf(
+        'echo "$1 $(pwd) $(umask) $(readlink /proc/self/fd/0) $(ls /proc/self/fd | wc -l)"\n'
+        'echo $$ $(cut -d" " -f5 /proc/$$/stat); grep SigIgn /proc/$$/status'
+    )
     with open("/dev/null") as extra:
         os.set_inheritable(extra.fileno(), False)
         lines = rig.exited(agent(operation)).output.splitlines()
@@ -187,13 +187,15 @@ def test_an_action_runs_although_the_ledger_cannot_be_written(rig: AgentRig) -> 
     assert (rig.root / "ran").exists()
 
 
-# ---- fence agents -----------------------------------------------------------------------------------------------
-
-
 def test_fence_agent_reads_its_options(rig: AgentRig) -> None:
     rig.fence('echo "$# $OCF_OUTPUT_FORMAT ${OCF_ROOT-none}"; cat; env | grep -c hunter2; exit 2')
-    effect = fx.RunFenceAgent(key="k", agent="fence_x", action="off", timeout_ms=9_000,
-                              parameters={"port": "n1", "passwd": "hunter2", "odd": "two\nlines"})  # fmt: skip
+    effect = fx.RunFenceAgent(
+        key="k",
+        agent="fence_x",
+        action="off",
+        timeout_ms=9_000,
+        parameters={"port": "n1", "passwd": "hunter2", "odd": "two\nlines"},
+    )
     exited = rig.exited(effect)
     assert exited.rc == 2
     assert exited.output == "0 log none\naction=off\nport=n1\npasswd=hunter2\nodd=two lines\n0\n"
@@ -212,15 +214,22 @@ def test_missing_fence_agent_names_the_places(rig: AgentRig) -> None:
     assert exited.missing and f"no fence_no in {rig.root}/fence" in exited.reason
 
 
-# ---- init scripts -----------------------------------------------------------------------------------------------
-
-
 @pytest.mark.parametrize(
     ("operation", "code", "rc"),
-    [("monitor", 0, 0), ("monitor", 1, 7), ("monitor", 3, 7), ("monitor", 4, 1), ("monitor", 150, 5),
-     ("monitor", 151, 4),
-     ("monitor", 99, 1), ("start", 0, 0), ("start", 5, 5), ("stop", 7, 7), ("stop", 8, 1)],
-)  # fmt: skip
+    [
+        ("monitor", 0, 0),
+        ("monitor", 1, 7),
+        ("monitor", 3, 7),
+        ("monitor", 4, 1),
+        ("monitor", 150, 5),
+        ("monitor", 151, 4),
+        ("monitor", 99, 1),
+        ("start", 0, 0),
+        ("start", 5, 5),
+        ("stop", 7, 7),
+        ("stop", 8, 1),
+    ],
+)
 def test_exit_codes_of_init_scripts_become_ocf_codes(rig: AgentRig, operation: str, code: int, rc: int) -> None:
     rig.program("init.d/x", f'#!/bin/sh\necho "$1 ${{OCF_ROOT-none}}"; exit {code}\n')
     exited = rig.exited(agent(operation, agent_class="lsb", provider=None))
@@ -236,9 +245,6 @@ def test_init_scripts_know_few_actions(rig: AgentRig) -> None:
     assert rig.exited(agent(agent_class="upstart")).missing
 
 
-# ---- metadata ---------------------------------------------------------------------------------------------------
-
-
 def metadata(rig: AgentRig, name: str, times: int = 1) -> list[ev.MetadataLoaded]:
     answers = rig.run(*(fx.LoadMetadata(agent=name) for _ in range(times)))
     return [answer for answer in answers if isinstance(answer, ev.MetadataLoaded)]
@@ -251,8 +257,11 @@ def test_metadata_of_each_class(rig: AgentRig) -> None:
     assert (rig.root / "count").read_text() == "x\n"  # asked once
     rig.fence('read line; test "$line" = action=metadata && echo "<resource-agent/>"')
     assert metadata(rig, "stonith:fence_x")[0].xml == b"<resource-agent/>\n"
-    rig.program("init.d/x", "#!/bin/sh\n### BEGIN INIT INFO\n# Provides: x\n# Short-Description: short & sweet\n"
-                              "# Description: long\n#   and longer\n### END INIT INFO\n")  # fmt: skip
+    rig.program(
+        "init.d/x",
+        "#!/bin/sh\n### BEGIN INIT INFO\n# Provides: x\n# Short-Description: short & sweet\n"
+        "# Description: long\n#   and longer\n### END INIT INFO\n",
+    )
     xml = metadata(rig, "lsb:x")[0].xml or b""
     assert b"short &amp; sweet" in xml and b"long and longer" in xml
 

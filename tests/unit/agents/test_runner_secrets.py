@@ -39,7 +39,9 @@ def test_without_it_nothing_is_started_but_everything_is_stopped(secretive: Agen
     assert (refused.rc, refused.output) == (6, "") and "cibsecret set" in refused.reason
     assert secretive.exited(agent("monitor", **lost)).rc == 6
     assert secretive.exited(agent("stop", **lost)).output == "ran\n"
-    fence = fx.RunFenceAgent(key="k", agent="fence_x", action="off", timeout_ms=9, parameters={"x": "lrm://"}, device="r")
+    fence = fx.RunFenceAgent(
+        key="k", agent="fence_x", action="off", timeout_ms=9, parameters={"x": "lrm://"}, device="r"
+    )
     assert secretive.exited(fence).rc == 1
 
 
@@ -49,6 +51,10 @@ def test_what_the_agent_says_of_it_is_for_nobody_else(secretive: AgentRig) -> No
     told += '; printf "x(r)[1]:\\tERROR: %s was refused\\n" "$OCF_RESKEY_password" >>"$HA_DEBUGLOG"'
     secretive.ocf(f'{told}; echo "ocf-exit-reason:hush is wrong" >&2; exit 150')
     said = secretive.exited(agent("start", parameters={"password": "lrm://", "user": "me"}))
-    assert "login as me with ****** failed" in said.errors and "****** was refused" in said.errors and "hush" not in said.errors
+    assert (
+        "login as me with ****** failed" in said.errors
+        and "****** was refused" in said.errors
+        and "hush" not in said.errors
+    )
     assert said.output == "user me, ******\n"
     assert (said.reason, said.exit_code) == ("****** is wrong", 150)

@@ -20,7 +20,9 @@ def scsi(storage: Storage) -> ModuleType:
     return storage.modules["scsi_reservations"]
 
 
-def test_the_commands_are_those_of_the_standard(storage: Storage, scsi: ModuleType, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_commands_are_those_of_the_standard(
+    storage: Storage, scsi: ModuleType, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Byte by byte as Linux's own driver makes them."""
     sent: list[str] = []
     send = scsi.Disk._send
@@ -47,7 +49,9 @@ def test_the_commands_are_those_of_the_standard(storage: Storage, scsi: ModuleTy
     ]
 
 
-def test_two_resources_of_one_controller_take_a_dead_ones_disk(storage: Storage, scsi: ModuleType, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_two_resources_of_one_controller_take_a_dead_ones_disk(
+    storage: Storage, scsi: ModuleType, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The claim and the set, both at once: the later one finds that it is done."""
     storage.shelf.disks[0].change(keys={"c2": 2}, holder="c2", type=5)
     with scsi.Disk(storage.c1.disk(0)) as disk, scsi.Disk(storage.c1.disk(0)) as same:
@@ -80,7 +84,9 @@ def says(sense: tuple[int, int, int]) -> Callable[[Storage], None]:
         (lambda storage: storage.shelf.disks[0].change(dead=True), "Silent", "transport error 0x1"),
     ],
 )
-def test_what_a_disk_may_say(storage: Storage, scsi: ModuleType, spoil: Callable[[Storage], None], kind: str, text: str) -> None:
+def test_what_a_disk_may_say(
+    storage: Storage, scsi: ModuleType, spoil: Callable[[Storage], None], kind: str, text: str
+) -> None:
     spoil(storage)
     with pytest.raises(getattr(scsi, kind), match=text), scsi.Disk(storage.c1.disk(0)) as disk:
         disk.holder()
@@ -105,12 +111,16 @@ def test_a_key_tells_its_cluster_and_its_controller(scsi: ModuleType) -> None:
     assert scsi.is_of_cluster(scsi.key_of("a", "c1"), "a") and not scsi.is_of_cluster(scsi.key_of("b", "c1"), "a")
 
 
-def test_the_clusters_name_is_read_where_it_stands(storage: Storage, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_the_clusters_name_is_read_where_it_stands(
+    storage: Storage, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
     storage.on(storage.c1)
     controllers = storage.modules["controllers"]
     assert controllers.cluster_name() == "storage"
     monkeypatch.delenv("QUORATE_CONFIG")
     corosync = tmp_path / "corosync.conf"
     corosync.write_text("totem {\n  version: 2\n  cluster_name: old\n}\n")
-    monkeypatch.setattr(controllers, "NAME_FILES", ((str(tmp_path / "none"), "cluster", "="), (str(corosync), "cluster_name", ":")))
+    monkeypatch.setattr(
+        controllers, "NAME_FILES", ((str(tmp_path / "none"), "cluster", "="), (str(corosync), "cluster_name", ":"))
+    )
     assert controllers.cluster_name() == "old"

@@ -88,7 +88,9 @@ def test_a_stop_after_a_start_that_found_no_interface_is_done(
 
     def run(argv: list[str], data: str | None = None, may_fail: bool = False) -> subprocess.CompletedProcess[str]:
         asked.append(argv[0])
-        return subprocess.CompletedProcess(argv, 0, '[{"ifname": "lo", "addr_info": [{"local": "127.0.0.1", "prefixlen": 8}]}]', "")
+        return subprocess.CompletedProcess(
+            argv, 0, '[{"ifname": "lo", "addr_info": [{"local": "127.0.0.1", "prefixlen": 8}]}]', ""
+        )
 
     monkeypatch.setattr(agent, "run", run)
     monkeypatch.setenv("HA_RSCTMP", str(tmp_path))
@@ -104,7 +106,9 @@ def test_a_stop_after_a_start_that_found_no_interface_is_done(
 def run(*args: str, **parameters: str) -> subprocess.CompletedProcess[str]:
     environment = {"PATH": os.environ["PATH"], "HA_RSCTMP": "/nonexistent"}
     environment |= {f"OCF_RESKEY_{name}": value for name, value in parameters.items()}
-    return subprocess.run([str(AGENT), *args], env=environment, capture_output=True, text=True, check=False, timeout=PATIENCE_SECONDS)
+    return subprocess.run(
+        [str(AGENT), *args], env=environment, capture_output=True, text=True, check=False, timeout=PATIENCE_SECONDS
+    )
 
 
 CLONE = {"CRM_meta_globally_unique": "true", "CRM_meta_clone_max": "2", "CRM_meta_clone": "0"}
@@ -130,5 +134,11 @@ def test_what_cannot_be_is_one_sentence(parameters: dict[str, str], word: str) -
 
 def test_metadata_names_its_actions() -> None:
     root = ElementTree.fromstring(run("meta-data").stdout)
-    assert {action.get("name") for action in root.iter("action")} >= {"start", "stop", "monitor", "notify", "validate-all"}
+    assert {action.get("name") for action in root.iter("action")} >= {
+        "start",
+        "stop",
+        "monitor",
+        "notify",
+        "validate-all",
+    }
     assert run("nonsense").returncode == 3

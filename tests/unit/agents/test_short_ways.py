@@ -54,10 +54,21 @@ def test_a_volume_that_is_a_piece_of_the_disk(ways: ModuleType) -> None:
 
 @pytest.mark.parametrize(
     "old, new",
-    [('"striped"', '"thin"'), ("stripe_count = 1", "stripe_count = 2"), ('"VISIBLE"', '"VISIBLE", "LOCKED"'), (', "VISIBLE"', ""),
-     ("vmd11 {", "../etc {"), ("my-lun {", "../../etc/x {"), ("my-lun {", ".. {"),
-     ('"WRITE_LOCKED", ', ""), ("extent_count", "other"), ("pv0 {", "pv0 {\n}\npv1 {"), ('"pv0", 16', ""), ("seqno", "seqno")],
-)  # fmt: skip
+    [
+        ('"striped"', '"thin"'),
+        ("stripe_count = 1", "stripe_count = 2"),
+        ('"VISIBLE"', '"VISIBLE", "LOCKED"'),
+        (', "VISIBLE"', ""),
+        ("vmd11 {", "../etc {"),
+        ("my-lun {", "../../etc/x {"),
+        ("my-lun {", ".. {"),
+        ('"WRITE_LOCKED", ', ""),
+        ("extent_count", "other"),
+        ("pv0 {", "pv0 {\n}\npv1 {"),
+        ('"pv0", 16', ""),
+        ("seqno", "seqno"),
+    ],
+)
 def test_all_others_are_left_to_lvm(ways: ModuleType, old: str, new: str) -> None:
     text = (GROUP % LINEAR).replace(old, new)
     assert (ways.plain_volumes(text) is None) == (old != new)
@@ -117,7 +128,9 @@ def test_volumes_come_and_go_with_their_names(ways: ModuleType, machine: Path, m
     assert os.path.exists(machine / "vmd11/my-lun")
     assert ways.deactivate(["vmd11-my--lun"]) and kernel.calls[-1][0] & 0xFF == 4
     assert not os.path.lexists(machine / "vmd11/my-lun") and not (machine / "mapper/vmd11-my--lun").exists()
-    assert not (machine / "vmd11").exists()  # else LVM gives this name to no group: not to a new one, nor back after a rename
+    assert not (
+        machine / "vmd11"
+    ).exists()  # else LVM gives this name to no group: not to a new one, nor back after a rename
 
 
 @pytest.mark.parametrize("refused", [3, 9, 6])

@@ -33,7 +33,12 @@ SHARED = "start) test -s helper || run helper sleep 600; run main sleep 600;; st
 @pytest.fixture(autouse=True)
 def quickly(rig: AgentRig, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(survey, "PID_DIRECTORY", str(rig.root))
-    for module, name in ((clearing, "GRACE_S"), (clearing, "PATIENCE_S"), (lifecycle, "SETTLED_S"), (left_running, "POLL_S")):
+    for module, name in (
+        (clearing, "GRACE_S"),
+        (clearing, "PATIENCE_S"),
+        (lifecycle, "SETTLED_S"),
+        (left_running, "POLL_S"),
+    ):
         monkeypatch.setattr(module, name, 0.1)
 
 
@@ -51,7 +56,9 @@ def crash(rig: AgentRig, name: str) -> None:
     until(lambda: is_gone(pid(rig, name)))
 
 
-@pytest.mark.parametrize(("child", "has_crashed"), [("sleep 600", False), ("setsid sleep 600", False), ("sleep 600", True)])
+@pytest.mark.parametrize(
+    ("child", "has_crashed"), [("sleep 600", False), ("setsid sleep 600", False), ("sleep 600", True)]
+)
 def test_the_child_of_a_wrapper_is_killed(rig: AgentRig, child: str, has_crashed: bool) -> None:
     start(rig, f"start) run main sh -c '{child} & echo $! >child; wait'; has child;; stop) end main;;")
     if has_crashed:
@@ -86,7 +93,9 @@ def test_the_service_is_stopped_and_its_shared_helper_is_not(rig: AgentRig, trou
 
 
 @pytest.mark.parametrize(("name", "parameters"), [("x", {}), ("main", {"pidfile": "/run/main.pid"})])
-def test_a_pid_file_that_the_resource_names_marks_the_service_and_no_helper(rig: AgentRig, name: str, parameters: dict[str, str]) -> None:
+def test_a_pid_file_that_the_resource_names_marks_the_service_and_no_helper(
+    rig: AgentRig, name: str, parameters: dict[str, str]
+) -> None:
     """The agent's stop does not wait for its server, which keeps its pid file until it has exited."""
     start(rig, f"start) run helper sleep 600; rm helper.pid; run {name} sleep 600;;")
     stopped = rig.exited(agent("stop", parameters=parameters))
@@ -101,12 +110,15 @@ def test_a_daemon_for_the_whole_machine_is_left_running(rig: AgentRig) -> None:
 
 
 def test_a_database_gets_time_to_save_its_data(rig: AgentRig) -> None:
-    rig.program("database.py", (
-        "import signal, sys, time\n"
-        "signal.signal(signal.SIGTERM, lambda *_: (time.sleep(0.5), open('saved', 'w'), sys.exit()))\n"
-        "print(1, file=open('ready', 'w'), flush=True)\n"
-        "time.sleep(600)\n"
-    ))  # fmt: skip
+    rig.program(
+        "database.py",
+        (
+            "import signal, sys, time\n"
+            "signal.signal(signal.SIGTERM, lambda *_: (time.sleep(0.5), open('saved', 'w'), sys.exit()))\n"
+            "print(1, file=open('ready', 'w'), flush=True)\n"
+            "time.sleep(600)\n"
+        ),
+    )
     start(rig, f"start) run main {sys.executable} database.py; rm main.pid; has ready;;")
     assert rig.exited(agent("stop")).rc == 0
     assert (rig.root / "saved").exists()
@@ -119,9 +131,13 @@ def test_what_a_failed_start_has_left_is_killed(rig: AgentRig) -> None:
 
 
 @pytest.mark.parametrize("operation", ["start", "promote"])
-def test_what_a_killed_action_has_put_into_a_login_session_is_killed(rig: AgentRig, session: Path, operation: str) -> None:
+def test_what_a_killed_action_has_put_into_a_login_session_is_killed(
+    rig: AgentRig, session: Path, operation: str
+) -> None:
     """A database is started by `su`, and its recovery takes longer than the action may."""
-    rig.ocf(f"case $1 in {operation}) setsid sh -c 'echo $$ >{session}/cgroup.procs; echo $$ >main; exec sleep 600' & wait;; esac")
+    rig.ocf(
+        f"case $1 in {operation}) setsid sh -c 'echo $$ >{session}/cgroup.procs; echo $$ >main; exec sleep 600' & wait;; esac"
+    )
 
     async def act(node: Node) -> None:
         node.runner.perform(agent(operation))
@@ -163,7 +179,9 @@ def test_a_helper_is_spared_after_the_service_was_restarted_by_hand(rig: AgentRi
         await node.starts()
         node.kill("main")
         await come(lambda: node.news)
-        assert (await node.does(agent("monitor", interval_ms=1000))).rc == 0  # the new process is in the administrator's session
+        assert (
+            await node.does(agent("monitor", interval_ms=1000))
+        ).rc == 0  # the new process is in the administrator's session
         assert (await node.does(agent("stop"))).left == (f"{pid(rig, 'helper')} (sleep)",)
 
     on_node(rig, act)
@@ -181,7 +199,9 @@ def test_a_service_that_was_restarted_by_hand_is_known_by_its_pid_file(rig: Agen
         await come(lambda: node.news)
         by_hand.append(subprocess.Popen(["sleep", "600"] if program == "sleep" else ["tail", "-f", "/dev/null"]))
         (rig.root / "main.pid").write_text(f"{by_hand[0].pid}\n")
-        await come(lambda: node.runner.services.answered("r") or bool(node.runner.services.first("r")) == (program == "sleep"))
+        await come(
+            lambda: node.runner.services.answered("r") or bool(node.runner.services.first("r")) == (program == "sleep")
+        )
         assert (await node.does(agent("monitor", interval_ms=1000))).rc == 0
         (rig.root / "main.pid").unlink()
         assert (await node.does(agent("stop"))).rc == 0

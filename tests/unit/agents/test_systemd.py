@@ -187,7 +187,9 @@ def test_a_failed_unit_starts_again_without_waiting_for_a_reload(rig: SystemdRig
     assert rig.fake.calls == ["StartUnit web.service replace", "Reload", "StartUnit web.service replace"]
 
 
-def test_the_override_of_a_failed_unit_goes_when_no_start_follows(rig: SystemdRig, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_override_of_a_failed_unit_goes_when_no_start_follows(
+    rig: SystemdRig, monkeypatch: pytest.MonkeyPatch
+) -> None:
     rig.run("start", fails, "stop")
     assert not rig.override.exists(), "at the end of the manager"
     monkeypatch.setattr(systemd, "RESTART_S", 0)
@@ -198,7 +200,10 @@ def test_the_override_of_a_failed_unit_goes_when_no_start_follows(rig: SystemdRi
 
 def test_the_override_keeps_systemd_from_restarting(rig: SystemdRig) -> None:
     rig.run("start")
-    assert "Restart=no" in rig.override.read_text() and "Before=quorate.service quorate-remote.service" in rig.override.read_text()
+    assert (
+        "Restart=no" in rig.override.read_text()
+        and "Before=quorate.service quorate-remote.service" in rig.override.read_text()
+    )
 
 
 def test_a_timer_gets_no_section_of_services(rig: SystemdRig) -> None:
@@ -209,8 +214,11 @@ def test_a_timer_gets_no_section_of_services(rig: SystemdRig) -> None:
 
 
 @pytest.mark.parametrize("cluster", ["quorate.service", "quorate-remote.service"])
-def test_what_the_cluster_stops_while_it_is_stopped_itself_does_not_wait_for_its_end(rig: SystemdRig, cluster: str) -> None:
+def test_what_the_cluster_stops_while_it_is_stopped_itself_does_not_wait_for_its_end(
+    rig: SystemdRig, cluster: str
+) -> None:
     """By the override the unit is stopped after the cluster's, which waits for it."""
+
     def stop_the_cluster(fake: FakeSystemd) -> None:
         fake.add(cluster).states = ["deactivating"]
         fake.after["StopUnit replace"] = ["active"]
@@ -220,11 +228,14 @@ def test_what_the_cluster_stops_while_it_is_stopped_itself_does_not_wait_for_its
     assert rig.fake.calls[2:4] == ["StopUnit web.service replace", "StopUnit web.service ignore-dependencies"]
 
 
-@pytest.mark.parametrize(("journal", "reason", "errors"), [
-    ("echo 'unknown directive \"lisen\"'", "web.service has failed", 'unknown directive "lisen"\n'),
-    ("exit 1", "web.service has failed: see `journalctl -u web.service`", ""),
-    ("sleep 60", "web.service has failed: see `journalctl -u web.service`", ""),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("journal", "reason", "errors"),
+    [
+        ("echo 'unknown directive \"lisen\"'", "web.service has failed", 'unknown directive "lisen"\n'),
+        ("exit 1", "web.service has failed: see `journalctl -u web.service`", ""),
+        ("sleep 60", "web.service has failed: see `journalctl -u web.service`", ""),
+    ],
+)
 def test_a_start_that_fails_says_what_the_unit_said(
     rig: SystemdRig, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, journal: str, reason: str, errors: str
 ) -> None:
@@ -294,14 +305,24 @@ def test_one_connection_for_all_and_its_end_is_no_error_of_ours(rig: SystemdRig,
         for _ in range(20):
             assert (await got.get()).rc  # nobody plays systemd here
         listed = await watching.call(
-            Message(destination="org.freedesktop.DBus", path="/org/freedesktop/DBus",
-                    interface="org.freedesktop.DBus", member="ListNames")
-        )  # fmt: skip
+            Message(
+                destination="org.freedesktop.DBus",
+                path="/org/freedesktop/DBus",
+                interface="org.freedesktop.DBus",
+                member="ListNames",
+            )
+        )
         assert listed is not None
         daemon = await watching.call(
-            Message(destination="org.freedesktop.DBus", path="/org/freedesktop/DBus", signature="s",
-                    interface="org.freedesktop.DBus", member="GetConnectionUnixProcessID", body=["org.freedesktop.DBus"])
-        )  # fmt: skip
+            Message(
+                destination="org.freedesktop.DBus",
+                path="/org/freedesktop/DBus",
+                signature="s",
+                interface="org.freedesktop.DBus",
+                member="GetConnectionUnixProcessID",
+                body=["org.freedesktop.DBus"],
+            )
+        )
         assert daemon is not None
         os.kill(daemon.body[0], signal.SIGTERM)
         with contextlib.suppress(EOFError, OSError):
@@ -338,7 +359,6 @@ def test_without_a_bus_an_operation_fails_and_says_why(tmp_path: Path) -> None:
 
     answer = asyncio.run(main())
     assert answer.rc == 1 and "cannot reach systemd over D-Bus" in answer.reason
-
 
 
 def test_a_unit_that_is_watched_while_the_bus_is_away_is_watched_on_the_next_one(bus: str) -> None:

@@ -27,7 +27,9 @@ def test_units_are_listed_as_pacemaker_does(system: None) -> None:
     assert agents.agents({}, "systemd") == ["dbus.socket", "fstrim.timer", "getty@", "nginx", r"srv-data\x2d1.mount"]
 
 
-@pytest.mark.parametrize("kind", ["nginx", "nginx.service", "fstrim.timer", r"srv-data\x2d1.mount", "getty@tty1", "sleep.target"])
+@pytest.mark.parametrize(
+    "kind", ["nginx", "nginx.service", "fstrim.timer", r"srv-data\x2d1.mount", "getty@tty1", "sleep.target"]
+)
 def test_a_unit_of_any_kind_is_an_agent(system: None, kind: str) -> None:
     assert f'name="{kind}"' in agents.metadata({}, f"systemd:{kind}")
 

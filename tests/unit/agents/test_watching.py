@@ -107,7 +107,9 @@ def test_the_end_of_what_somebody_starts_again_is_told_as_such(rig: AgentRig) ->
 @pytest.mark.parametrize(("number", "has_crashed"), [(signal.SIGKILL, True), (signal.SIGTERM, False)])
 def test_the_news_says_whether_the_process_has_crashed(rig: AgentRig, number: int, has_crashed: bool) -> None:
     """The parent never reaps its child, so that every kernel reveals the exit status."""
-    rig.ocf("case $1 in start) setsid sh -c 'sleep 600 & echo $! >below; exec sleep 600' & until test -s below; do :; done;; esac")
+    rig.ocf(
+        "case $1 in start) setsid sh -c 'sleep 600 & echo $! >below; exec sleep 600' & until test -s below; do :; done;; esac"
+    )
 
     async def act(node: Node) -> None:
         await node.starts()
@@ -118,11 +120,21 @@ def test_the_news_says_whether_the_process_has_crashed(rig: AgentRig, number: in
     on_node(rig, act)
 
 
-@pytest.mark.parametrize(("script", "has_crashed"), [
-    ("exit 0", False), ("exit 1", True), ("exit 143", False), ("exit 137", True), ("kill -HUP $$", False), ("kill -KILL $$", True),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("script", "has_crashed"),
+    [
+        ("exit 0", False),
+        ("exit 1", True),
+        ("exit 143", False),
+        ("exit 137", True),
+        ("kill -HUP $$", False),
+        ("kill -KILL $$", True),
+    ],
+)
 def test_the_exit_status_is_read_before_and_after_the_process_is_reaped(script: str, has_crashed: bool) -> None:
-    with subprocess.Popen(["env", "--default-signal", "sh", "-c", f"read line; {script}"], stdin=subprocess.PIPE) as child:
+    with subprocess.Popen(
+        ["env", "--default-signal", "sh", "-c", f"read line; {script}"], stdin=subprocess.PIPE
+    ) as child:
         found, pidfd = look(child.pid), os.pidfd_open(child.pid)
         assert found is not None and child.stdin is not None
         child.stdin.close()
@@ -157,7 +169,9 @@ def test_a_failed_monitor_says_whether_a_supervisor_has_a_new_child(rig: AgentRi
 
 
 def test_a_service_with_very_many_first_processes_does_not_use_up_the_descriptors(rig: AgentRig) -> None:
-    rig.ocf("case $1 in start) setsid sleep 600 & echo $! >above; sleep 0.05; for i in $(seq 100); do sleep 600 & done;; esac")
+    rig.ocf(
+        "case $1 in start) setsid sleep 600 & echo $! >above; sleep 0.05; for i in $(seq 100); do sleep 600 & done;; esac"
+    )
 
     async def act(node: Node) -> None:
         before = len(os.listdir("/proc/self/fd"))
@@ -175,7 +189,7 @@ def test_a_service_with_very_many_first_processes_does_not_use_up_the_descriptor
 
 
 def test_a_stop_is_no_news(rig: AgentRig) -> None:
-    rig.ocf(f'{ALONE.removesuffix("esac")} stop) kill -9 $(cat above);; esac')
+    rig.ocf(f"{ALONE.removesuffix('esac')} stop) kill -9 $(cat above);; esac")
 
     async def act(node: Node) -> None:
         await node.starts()

@@ -79,9 +79,17 @@ class AlertsRig(Rig):
 
     def _situation(self, online: tuple[str, ...], *, quorate: bool, dc: str = "n1") -> ev.Situation:
         return ev.Situation(
-            view=None, synced=True, node="n1", dc=dc, online=online, graced=(), absent=(),
-            rights=msgspec.structs.replace(NO_RIGHTS, quorate=quorate), boot_ids=(), incarnation=1,
-        )  # fmt: skip
+            view=None,
+            synced=True,
+            node="n1",
+            dc=dc,
+            online=online,
+            graced=(),
+            absent=(),
+            rights=msgspec.structs.replace(NO_RIGHTS, quorate=quorate),
+            boot_ids=(),
+            incarnation=1,
+        )
 
     def situate(self, *online: str, quorate: bool = True, dc: str = "n1") -> None:
         self.situation = self._situation(online, quorate=quorate, dc=dc)
@@ -97,13 +105,30 @@ class AlertsRig(Rig):
 
     def fenced(self, id: str = "f1", *, target: str = "n3", confirmed: bool = True, **more: Any) -> None:
         request = entries.FenceRequest(
-            id=id, target=target, boot_id="b3", action="reboot", origin="n1", client="pacemaker-controld.1", executor="n2",
-            devices=("d",), timeout_ms=1, delay_ms=0, cause="lost", at=self.wall,
-        )  # fmt: skip
+            id=id,
+            target=target,
+            boot_id="b3",
+            action="reboot",
+            origin="n1",
+            client="pacemaker-controld.1",
+            executor="n2",
+            devices=("d",),
+            timeout_ms=1,
+            delay_ms=0,
+            cause="lost",
+            at=self.wall,
+        )
         result = entries.FenceResult(
-            id=id, target=target, boot_id="b3", action="reboot", executor="n2", device="d", confirmed=confirmed, at=self.wall,
+            id=id,
+            target=target,
+            boot_id="b3",
+            action="reboot",
+            executor="n2",
+            device="d",
+            confirmed=confirmed,
+            at=self.wall,
             **more,
-        )  # fmt: skip
+        )
         self.state.fences[id] = FenceState(request=request, result=result)
         self.give(ev.Applied(entry=result, view_index=1, mine=False))
 
@@ -115,9 +140,17 @@ def action(
     operation: str, rc: int = 0, *, target: int = 0, status: int = 0, interval_ms: int = 0, **more: Any
 ) -> entries.ActionResult:
     given: dict[str, Any] = {
-        "key": f"4:2:{target}:{more.pop('uuid', 'u')}", "node": "n1", "executor": "n1", "resource": "web", "agent_class": "ocf",
-        "provider": "heartbeat", "agent": "nginx", "call_id": 7, "reason": "", "execution_ms": 54,
-    } | more  # fmt: skip
+        "key": f"4:2:{target}:{more.pop('uuid', 'u')}",
+        "node": "n1",
+        "executor": "n1",
+        "resource": "web",
+        "agent_class": "ocf",
+        "provider": "heartbeat",
+        "agent": "nginx",
+        "call_id": 7,
+        "reason": "",
+        "execution_ms": 54,
+    } | more
     return entries.ActionResult(operation=operation, rc=rc, status=status, interval_ms=interval_ms, **given)
 
 

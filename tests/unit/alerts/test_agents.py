@@ -29,23 +29,37 @@ from .sinks import HttpSink, SmtpSink, certificate, running
 
 AGENTS = Path(__file__).parents[3] / "agents" / "alert"
 LOST = {
-    "CRM_alert_kind": "node", "CRM_alert_node": "n2", "CRM_alert_nodeid": "2", "CRM_alert_desc": "lost",
-    "CRM_alert_version": "2.1.5", "CRM_alert_node_sequence": "7", "CRM_alert_timestamp": "12:00:00.000000",
-    "CRM_alert_timestamp_epoch": "1700000000", "CRM_alert_timestamp_usec": "000017",
-}  # fmt: skip
+    "CRM_alert_kind": "node",
+    "CRM_alert_node": "n2",
+    "CRM_alert_nodeid": "2",
+    "CRM_alert_desc": "lost",
+    "CRM_alert_version": "2.1.5",
+    "CRM_alert_node_sequence": "7",
+    "CRM_alert_timestamp": "12:00:00.000000",
+    "CRM_alert_timestamp_epoch": "1700000000",
+    "CRM_alert_timestamp_usec": "000017",
+}
 QUESTION = LOST | {
-    "CRM_alert_kind": "takeover", "CRM_alert_task": "question", "CRM_alert_desc": "n2 is lost. Shall it be taken over now?",
-    "QUORATE_alert_cluster": "demo", "QUORATE_alert_id": "takeover:n2:b:0", "QUORATE_answer_until": "1700000300",
-    "QUORATE_answer_now": "https://ops/answer?t=NOW", "QUORATE_answer_now_token": "NOW",
-    "QUORATE_answer_no": "https://ops/answer?t=NO", "QUORATE_answer_no_token": "NO",
-}  # fmt: skip
+    "CRM_alert_kind": "takeover",
+    "CRM_alert_task": "question",
+    "CRM_alert_desc": "n2 is lost. Shall it be taken over now?",
+    "QUORATE_alert_cluster": "demo",
+    "QUORATE_alert_id": "takeover:n2:b:0",
+    "QUORATE_answer_until": "1700000300",
+    "QUORATE_answer_now": "https://ops/answer?t=NOW",
+    "QUORATE_answer_now_token": "NOW",
+    "QUORATE_answer_no": "https://ops/answer?t=NO",
+    "QUORATE_answer_no_token": "NO",
+}
 
 
 def call(agent: str, event: dict[str, str], recipient: str | None, **parameters: str) -> tuple[int, str]:
     environment = {"PATH": os.environ["PATH"], **event, **parameters}
     if recipient is not None:
         environment["CRM_alert_recipient"] = recipient
-    needs_process = "PYTHONPATH" in environment or "QUORATE_alert_timeout_ms" in environment  # the last ends the process
+    needs_process = (
+        "PYTHONPATH" in environment or "QUORATE_alert_timeout_ms" in environment
+    )  # the last ends the process
     code, errors = (start if needs_process or not event else run_here)(agent, environment)
     assert "Traceback" not in errors
     assert len(errors.strip().splitlines()) <= 1, errors
@@ -54,7 +68,9 @@ def call(agent: str, event: dict[str, str], recipient: str | None, **parameters:
 
 def start(agent: str, environment: dict[str, str]) -> tuple[int, str]:
     own = [sys.executable, "-B"] if "PYTHONPATH" in environment else []  # the agents' first line leaves it out
-    done = subprocess.run([*own, AGENTS / agent], env=environment, capture_output=True, text=True, timeout=PATIENCE_SECONDS)
+    done = subprocess.run(
+        [*own, AGENTS / agent], env=environment, capture_output=True, text=True, timeout=PATIENCE_SECONDS
+    )
     return done.returncode, done.stderr
 
 
@@ -126,9 +142,6 @@ def test_an_agent_asks_for_another_call_before_it_is_ended_for_good(agent: str):
     assert (code, errors) == (75, "not done within 0.4 s: a name server or the other side is silent\n")
 
 
-# ---- mail -----------------------------------------------------------------------------------------------------------
-
-
 @pytest.fixture
 def strict_python(tmp_path: Path) -> dict[str, str]:
     """Python 3.13 refuses certificates that plain openssl makes, unless told otherwise; here any version does."""
@@ -146,10 +159,18 @@ def test_a_mail_over_tls_with_a_login(tmp_path: Path, strict_python: dict[str, s
     sink = SmtpSink(paths)
     with running(sink):
         code, errors = call(
-            "mail", LOST, "anna@example.com, bob@example.com", smtp_host="127.0.0.1", smtp_port=str(sink.port), smtp_tls="starttls",
-            smtp_ca_file=str(paths[0]), smtp_user="ha", smtp_password_file=str(tmp_path / "password"), mail_from="ha@example.com",
+            "mail",
+            LOST,
+            "anna@example.com, bob@example.com",
+            smtp_host="127.0.0.1",
+            smtp_port=str(sink.port),
+            smtp_tls="starttls",
+            smtp_ca_file=str(paths[0]),
+            smtp_user="ha",
+            smtp_password_file=str(tmp_path / "password"),
+            mail_from="ha@example.com",
             **strict_python,
-        )  # fmt: skip
+        )
     assert (code, errors) == (0, "")
     [(sender, recipients, text)] = sink.mails
     assert (sender, recipients, sink.secured) == ("ha@example.com", ("anna@example.com", "bob@example.com"), [True])
@@ -164,7 +185,11 @@ def test_a_mail_that_was_taken_is_not_sent_again(farewell: int):
     sink.farewell = farewell
     with running(sink):
         code, errors = call(
-            "mail", LOST | {"QUORATE_alert_timeout_ms": "30000"}, "anna@example.com", smtp_host="127.0.0.1", smtp_port=str(sink.port)
+            "mail",
+            LOST | {"QUORATE_alert_timeout_ms": "30000"},
+            "anna@example.com",
+            smtp_host="127.0.0.1",
+            smtp_port=str(sink.port),
         )
     assert (code, errors, len(sink.mails)) == (0, "", 1)
 
@@ -227,9 +252,6 @@ def test_bad_parameters_of_mail_are_named(recipient: str, parameters: dict[str, 
     assert code == 64 and what in errors
 
 
-# ---- HTTP -----------------------------------------------------------------------------------------------------------
-
-
 def test_a_post_is_signed_with_the_time_and_says_what_has_happened(tmp_path: Path):
     (tmp_path / "secret").write_text("s3cret\n")
     sink = HttpSink()
@@ -269,9 +291,6 @@ def test_a_hook_that_is_not_there_and_one_that_is_no_address():
     assert code == 75 and "cannot be reached" in errors
     assert call("http", LOST, "ftp://x/")[0] == 64
     assert call("http", LOST, "http://127.0.0.1:port/")[0] == 64
-
-
-# ---- syslog, command -----------------------------------------------------------------------------------------------
 
 
 def test_a_line_for_another_machines_log():

@@ -26,18 +26,22 @@ def kinds(node: AlertsRig) -> list[str]:
     return [call.event.kind for call in node.all_told()]
 
 
-# ---- what is told --------------------------------------------------------------------------------------------------
-
-
 def test_an_operation_is_told_in_pacemakers_words():
     node = AlertsRig(PLAIN)
     node.result("start")
     [call] = node.all_told()
     assert (call.event.kind, call.recipient.value, call.event.sequence) == ("resource", None, 1)
     assert call.event.values == {
-        "node": "n1", "rsc": "web", "task": "start", "interval": "0", "desc": "ok", "status": "0", "rc": "0", "target_rc": "0",
+        "node": "n1",
+        "rsc": "web",
+        "task": "start",
+        "interval": "0",
+        "desc": "ok",
+        "status": "0",
+        "rc": "0",
+        "target_rc": "0",
         "exec_time": "54",
-    }  # fmt: skip
+    }
     node.result("monitor", 7, interval_ms=10_000)
     node.result("stop", 1, status=2, uuid="v")
     assert [call.event.values["desc"] for call in node.all_told()] == ["not running", "Timed Out"]
@@ -73,7 +77,10 @@ def test_a_failure_is_told_as_the_fail_count_that_it_raises():
     status.set_attribute(node.state.cib, "n1", "fail-count-web#monitor_10000", "2")
     node.give(ev.Applied(entry=result, view_index=2, mine=True))
     [call] = node.all_told()
-    assert (call.event.values["attribute_name"], call.event.values["attribute_value"]) == ("fail-count-web#monitor_10000", "2")
+    assert (call.event.values["attribute_name"], call.event.values["attribute_value"]) == (
+        "fail-count-web#monitor_10000",
+        "2",
+    )
 
 
 def test_a_result_that_is_given_to_the_log_again_is_told_once():
@@ -87,8 +94,9 @@ def test_every_node_tells_of_nodes_and_of_fencing():
     node = AlertsRig(PLAIN)
     node.view(1, 2, 3)
     assert [(c.event.values["node"], c.event.values["desc"], c.event.values["nodeid"]) for c in node.all_told()] == [
-        ("n2", "member", "2"), ("n3", "member", "3"),
-    ]  # fmt: skip
+        ("n2", "member", "2"),
+        ("n3", "member", "3"),
+    ]
     node.situate("n1", "n2", dc="n2")
     node.view(1, 2)
     node.fenced(confirmed=True)
@@ -96,9 +104,11 @@ def test_every_node_tells_of_nodes_and_of_fencing():
     lost, off, failed = node.all_told()
     assert (lost.event.values["node"], lost.event.values["desc"]) == ("n3", "lost")
     assert off.event.values == {
-        "node": "n3", "task": "st_notify_fence", "rc": "0",
+        "node": "n3",
+        "task": "st_notify_fence",
+        "rc": "0",
         "desc": "Operation reboot of n3 by n2 for pacemaker-controld.1@n1: OK (ref=f1)",
-    }  # fmt: skip
+    }
     assert (failed.event.values["rc"], "No such device" in failed.event.values["desc"]) == ("1", True)
 
 
@@ -128,13 +138,11 @@ def test_attributes_are_told_to_those_who_select_them_by_the_node_where_they_wer
     update("ping", "100")
     [call] = node.all_told()
     assert (call.alert, call.event.values) == (
-        "a", {"node": "n2", "attribute_name": "ping", "attribute_value": "100"},
-    )  # fmt: skip
+        "a",
+        {"node": "n2", "attribute_name": "ping", "attribute_value": "100"},
+    )
     update("ping", None)
     assert node.all_told()[0].event.values["attribute_value"] == ""
-
-
-# ---- own kinds ------------------------------------------------------------------------------------------------------
 
 
 def test_a_link_that_is_lost_is_told_once_and_its_return_too():
@@ -199,9 +207,6 @@ def test_a_test_goes_to_everybody():
     assert (number, [c.event.values["desc"] for c in node.all_told()]) == (2, ["hello", "hello"])
 
 
-# ---- filters --------------------------------------------------------------------------------------------------------
-
-
 def test_filters_let_through_what_is_selected_and_own_kinds_by_class_or_by_name():
     def alert(inside: str) -> model.Alert:
         [found] = model.read_alerts(AlertsRig(f'<alert id="a" path="/x">{inside}</alert>').state.cib, 0)
@@ -220,12 +225,10 @@ def test_filters_let_through_what_is_selected_and_own_kinds_by_class_or_by_name(
     assert passed("<select><select_attributes/></select>") == always | {"attribute"}
     named = '<select><select_attributes><attribute id="z" name="other"/></select_attributes></select>'
     assert passed(named) == always
-    assert passed(
-        meta("a", quorate_kinds="none") + "<select><select_nodes/></select>"
-    ) == always | {"node"}
-    assert passed(
-        meta("a", quorate_kinds="takeover, quorum") + "<select><select_nodes/></select>"
-    ) == (always | {"node", "takeover", "quorum"})
+    assert passed(meta("a", quorate_kinds="none") + "<select><select_nodes/></select>") == always | {"node"}
+    assert passed(meta("a", quorate_kinds="takeover, quorum") + "<select><select_nodes/></select>") == (
+        always | {"node", "takeover", "quorum"}
+    )
 
 
 def test_a_recipients_attributes_override_those_of_its_alert_and_may_be_switched_off():
@@ -233,11 +236,17 @@ def test_a_recipients_attributes_override_those_of_its_alert_and_may_be_switched
         '<alert id="a" path="/x">'
         + meta("a", timeout="15s", timestamp_format="%H")
         + parameters("a", host="mail", port="25")
-        + '<recipient id="r1" value="one">' + meta("r1", timeout="1min")
-        + parameters("r1", port="587") + "</recipient>"
-        + '<recipient id="r2" value="two">' + meta("r2", enabled="false") + "</recipient></alert>"
-        + '<alert id="b" path="/y">' + meta("b", enabled="false") + "</alert>"
-    )  # fmt: skip
+        + '<recipient id="r1" value="one">'
+        + meta("r1", timeout="1min")
+        + parameters("r1", port="587")
+        + "</recipient>"
+        + '<recipient id="r2" value="two">'
+        + meta("r2", enabled="false")
+        + "</recipient></alert>"
+        + '<alert id="b" path="/y">'
+        + meta("b", enabled="false")
+        + "</alert>"
+    )
     [alert] = model.read_alerts(AlertsRig(text).state.cib, 0)
     [one] = alert.recipients
     assert (one.timeout_ms, one.timestamp_format, one.parameters) == (60_000, "%H", {"host": "mail", "port": "587"})
@@ -268,9 +277,6 @@ def test_a_rule_says_who_is_on_duty():
     cib = AlertsRig(text).state.cib
     midnight = 1_700_006_400 // 86_400 * 86_400
     assert [len(model.read_alerts(cib, midnight + hour * 3600)[0].recipients) for hour in (3, 12, 20)] == [1, 2, 1]
-
-
-# ---- order, failures, bounds ------------------------------------------------------------------------------------
 
 
 def test_each_recipient_is_told_in_order_one_after_the_other_and_nobody_waits_for_another():
@@ -350,9 +356,6 @@ def test_an_alert_that_is_removed_is_not_told_any_more():
     node.end()
     node.end()
     assert node.running == [] and len(node.alerts._queue) == 0
-
-
-# ---- restarts -------------------------------------------------------------------------------------------------------
 
 
 def test_the_event_is_kept_before_its_result_may_be_given_to_the_log():
@@ -452,9 +455,6 @@ def test_the_cause_is_told_beside_pacemakers_words():
     told, fencing = node.all_told()
     assert (told.event.values["desc"], told.event.fields) == ("error", {"reason": "umount: /data: target is busy"})
     assert fencing.event.fields == {"cause": "lost"}
-
-
-# ---- quorate reload -------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("reloaded", ["n1", "n2"])

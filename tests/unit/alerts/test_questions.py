@@ -85,9 +85,7 @@ def test_a_lane_full_of_questions_leaves_out_the_oldest(node: AlertsRig):
 
 
 def test_an_alert_that_asks_nobody_is_told_like_the_others():
-    node = AlertsRig(
-        '<alert id="duty" path="/bin/true">' + meta("duty", quorate_ask="true") + "</alert>"
-    )
+    node = AlertsRig('<alert id="duty" path="/bin/true">' + meta("duty", quorate_ask="true") + "</alert>")
     node.situate("n1", "n2")
     node.lost("n3")
     postpone(node)

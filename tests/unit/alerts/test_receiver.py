@@ -45,9 +45,6 @@ def token(*args: Any, **more: Any) -> str:
     return answers.sign(answer(*args, **more), SIGNING)
 
 
-# ---- tokens ---------------------------------------------------------------------------------------------------------
-
-
 def test_a_token_is_good_for_what_it_says_and_for_nothing_else():
     made = token("no", until=100)
     assert answers.read(made, [b"older", SIGNING], "demo", 100) == answer("no", until=100)
@@ -106,9 +103,6 @@ def test_a_reply_is_read_as_mail_programs_send_it(
     elif kind == "html":
         reply.set_content("<p>" + text.replace(" ", "\n") + "</p>", subtype="html", cte=encoding)
     assert answers.find(reply.as_bytes()) == no
-
-
-# ---- a manager ------------------------------------------------------------------------------------------------------
 
 
 class Manager:
@@ -241,9 +235,12 @@ def test_what_nobody_has_signed_is_not_shown(manager: Manager):
 def test_late_forged_foreign_and_unknown_do_nothing_and_say_why(manager: Manager):
     said = ask(
         manager,
-        post(token(until=5)), post(answers.sign(answer(), b"x" * 32)), post(token(cluster="other")), post("nonsense"),
+        post(token(until=5)),
+        post(answers.sign(answer(), b"x" * 32)),
+        post(token(cluster="other")),
+        post("nonsense"),
         post(token(target="gone")),
-    )  # fmt: skip
+    )
     assert [status for status, _ in said] == [410, 403, 403, 400, 410]
     messages = [json.loads(body)["message"] for _, body in said]
     assert all(messages) and len(set(messages)) == 5
@@ -254,10 +251,14 @@ def test_what_is_no_request_is_refused_in_words(manager: Manager):
     host = b" HTTP/1.1\r\nHost: x\r\n"
     said = ask(
         manager,
-        b"nonsense\r\n\r\n", b"GET /" + host + b"\r\n", b"DELETE /answer?t=x" + host + b"\r\n", b"GET /answer" + host + b"\r\n",
-        b"POST /answer" + host + b"Content-Length: 99999\r\n\r\n", b"GET /answer" + host + b"X: " + b"x" * 20_000 + b"\r\n\r\n",
+        b"nonsense\r\n\r\n",
+        b"GET /" + host + b"\r\n",
+        b"DELETE /answer?t=x" + host + b"\r\n",
+        b"GET /answer" + host + b"\r\n",
+        b"POST /answer" + host + b"Content-Length: 99999\r\n\r\n",
+        b"GET /answer" + host + b"X: " + b"x" * 20_000 + b"\r\n\r\n",
         b"POST /answer" + host + b"Transfer-Encoding: chunked\r\n\r\n1388\r\n" + b"x" * 5000 + b"\r\n0\r\n\r\n",
-    )  # fmt: skip
+    )
     assert [status for status, _ in said] == [400, 404, 405, 400, 413, 431, 413]
     assert manager.words == []
 
@@ -279,7 +280,11 @@ def test_who_asks_for_the_head_gets_no_body(manager: Manager):
     head = b"HEAD /answer%s HTTP/1.1\r\nHost: x\r\n"
     too_many = head % (b"?" + b"&".join(b"a=1" for _ in range(30))) + b"\r\n"
     too_long = head % b"" + b"Content-Length: 99999\r\n\r\n"
-    assert ask(manager, get(token()).replace(b"GET", b"HEAD", 1), too_many, too_long) == [(200, ""), (400, ""), (413, "")]
+    assert ask(manager, get(token()).replace(b"GET", b"HEAD", 1), too_many, too_long) == [
+        (200, ""),
+        (400, ""),
+        (413, ""),
+    ]
 
 
 def test_who_connects_and_leaves_is_no_fault_of_ours(manager: Manager, tmp_path: Path):
@@ -336,9 +341,6 @@ def test_who_connects_and_says_nothing_keeps_nobody_out(manager: Manager):
         return got
 
     assert asyncio.run(main()).startswith(b"HTTP/1.1 200")
-
-
-# ---- commands -------------------------------------------------------------------------------------------------------
 
 
 def run(manager: Manager, which: Any, *arguments: str, text: str | None = None) -> tuple[int, str]:

@@ -32,9 +32,16 @@ from tests.waiting import PATIENCE_SECONDS, come, growing, until
 VECTORS = shared() / "vectors/alert_samples.json"
 SAMPLES = Path("/usr/share/pacemaker/alerts")
 RESOURCE = {
-    "node": "node1", "rsc": "de1", "task": "start", "interval": "0", "desc": "ok", "status": "0", "rc": "0", "target_rc": "0",
+    "node": "node1",
+    "rsc": "de1",
+    "task": "start",
+    "interval": "0",
+    "desc": "ok",
+    "status": "0",
+    "rc": "0",
+    "target_rc": "0",
     "exec_time": "54",
-}  # fmt: skip
+}
 needs_samples = pytest.mark.skipif(not SAMPLES.is_dir(), reason="Pacemaker's sample agents: apt-get install pacemaker")
 
 
@@ -67,7 +74,11 @@ class AlertRunnerRig:
         async def main() -> ev.AlertExited:
             ended: asyncio.Future[ev.AlertExited] = asyncio.get_running_loop().create_future()
             one_runner = AlertRunner(
-                asyncio.get_running_loop(), ended.set_result, self.settings, self.links, lambda *told: self.told.append(told)
+                asyncio.get_running_loop(),
+                ended.set_result,
+                self.settings,
+                self.links,
+                lambda *told: self.told.append(told),
             )
             one = alerts.Recipient(id="r", value=value, **recipient)
             one_runner.perform(fx.RunAlert(key="k", path=str(path), alert="a", recipient=one, event=what))
@@ -78,7 +89,9 @@ class AlertRunnerRig:
 
     def environment(self, what: alerts.AlertEvent, value: str | None = "recip1", **recipient: Any) -> dict[str, str]:
         out = self.root / "out" / "env"
-        path = self.agent(f"cat /proc/$$/environ > {out}; [ $# = 0 ] || exit 9")  # as given: the shell leaves out some names
+        path = self.agent(
+            f"cat /proc/$$/environ > {out}; [ $# = 0 ] || exit 9"
+        )  # as given: the shell leaves out some names
         assert self.call(path, what, value, **recipient).rc == 0
         rows = out.read_bytes().decode().split("\0")
         return dict(row.split("=", 1) for row in rows if row)
@@ -96,14 +109,17 @@ def test_the_environment_is_that_of_recorded_calls(rig: AlertRunnerRig, kind: st
     rows = [row for row in json.loads(VECTORS.read_text())[kind] if "=" in row]
     recorded = dict(row.split("=", 1) for row in rows)
     values = {
-        name.removeprefix("CRM_alert_"): value for name, value in recorded.items()
+        name.removeprefix("CRM_alert_"): value
+        for name, value in recorded.items()
         if name.startswith("CRM_alert_") and name.split("_")[2] not in ("kind", "version", "timestamp", "recipient")
-    }  # fmt: skip
+    }
     values.pop("node_sequence")
     what = event(
-        recorded["CRM_alert_kind"], values, sequence=int(recorded["CRM_alert_node_sequence"]),
+        recorded["CRM_alert_kind"],
+        values,
+        sequence=int(recorded["CRM_alert_node_sequence"]),
         wall_us=int(recorded["CRM_alert_timestamp_epoch"]) * 1_000_000 + int(recorded["CRM_alert_timestamp_usec"]),
-    )  # fmt: skip
+    )
     seen = rig.environment(what, parameters={"myattr": "v1"}, timestamp_format="%s.%06N")
     assert {name: seen.get(name) for name in recorded} == recorded
     notify = {name.replace("CRM_alert_", "CRM_notify_"): value for name, value in recorded.items()}
@@ -153,8 +169,9 @@ def test_a_question_comes_with_two_tokens_that_are_good_for_its_addressee(rig: A
         for word in ("now", "no")
     ]
     assert [(a.target, a.boot_id, a.word, a.by, a.until) for a in found] == [
-        ("n2", "b2", "now", "recip1", until), ("n2", "b2", "no", "recip1", until),
-    ]  # fmt: skip
+        ("n2", "b2", "now", "recip1", until),
+        ("n2", "b2", "no", "recip1", until),
+    ]
     assert seen["QUORATE_answer_now"] == f"https://ops/answer?t={seen['QUORATE_answer_now_token']}"
 
 
@@ -207,9 +224,25 @@ def test_a_name_without_a_slash_is_one_of_the_shipped_agents(rig: AlertRunnerRig
 
 def test_no_attribute_decides_which_code_runs(rig: AlertRunnerRig):
     given = dict.fromkeys(
-        ("LD_PRELOAD", "LD_AUDIT", "GLIBC_TUNABLES", "GCONV_PATH", "PATH", "HOME", "BASH_ENV", "ENV", "BASH_FUNC_env%%",
-         "PYTHONPATH", "PYTHONWARNINGS", "PERL5OPT", "RUBYOPT", "NODE_OPTIONS", "OPENSSL_CONF"), "/tmp/x",
-    )  # fmt: skip
+        (
+            "LD_PRELOAD",
+            "LD_AUDIT",
+            "GLIBC_TUNABLES",
+            "GCONV_PATH",
+            "PATH",
+            "HOME",
+            "BASH_ENV",
+            "ENV",
+            "BASH_FUNC_env%%",
+            "PYTHONPATH",
+            "PYTHONWARNINGS",
+            "PERL5OPT",
+            "RUBYOPT",
+            "NODE_OPTIONS",
+            "OPENSSL_CONF",
+        ),
+        "/tmp/x",
+    )
     seen = rig.environment(event("resource", RESOURCE), parameters={**given, "smtp_host": "mail", "LDAP_BASE": "dc=x"})
     assert (seen["smtp_host"], seen["LDAP_BASE"]) == ("mail", "dc=x")
     assert "/tmp/x" not in seen.values()
@@ -239,7 +272,7 @@ def test_no_program_of_root_has_an_attribute_in_its_environment(rig: AlertRunner
     odd = {"password": "hush\n=\u00e4", "smtp-host": "mail"}
     seen = rig.environment(event("resource", RESOURCE), parameters=odd)
     assert {name: seen[name] for name in odd} == odd
-    (argv, environment), = begun
+    ((argv, environment),) = begun
     assert not odd.keys() & environment.keys() and not any("hush" in word for word in argv)
     assert seen == environment | odd
 
@@ -294,7 +327,9 @@ def test_a_directory_service_that_hangs_holds_up_alerts_only(rig: AlertRunnerRig
 
         def perform(key: str, timeout_ms: int) -> None:
             one = alerts.Recipient(id="r", value="v", timeout_ms=timeout_ms)
-            one_runner.perform(fx.RunAlert(key=key, path=str(path), alert="a", recipient=one, event=event("resource", RESOURCE)))
+            one_runner.perform(
+                fx.RunAlert(key=key, path=str(path), alert="a", recipient=one, event=event("resource", RESOURCE))
+            )
 
         perform("late", 1)
         await come(lambda: bool(ended))
@@ -303,7 +338,10 @@ def test_a_directory_service_that_hangs_holds_up_alerts_only(rig: AlertRunnerRig
             perform(key, 60_000)
         is_back.set()
         await come(lambda: len(ended) == 3)
-        assert [(each.key, each.rc) for each in sorted(ended[1:], key=lambda each: each.key)] == [("second", 0), ("third", 0)]
+        assert [(each.key, each.rc) for each in sorted(ended[1:], key=lambda each: each.key)] == [
+            ("second", 0),
+            ("third", 0),
+        ]
 
     asyncio.run(main())
 

@@ -62,7 +62,11 @@ class Desk:
         self.file = directory / "web.toml"
         self.config = directory / "etc" / "quorate.toml"
         monkeypatch.chdir(directory)
-        for name, value in {**self.shell.environ, "QUORATE_CONFIG": str(self.config), "QUORATE_RUN": str(directory)}.items():
+        for name, value in {
+            **self.shell.environ,
+            "QUORATE_CONFIG": str(self.config),
+            "QUORATE_RUN": str(directory),
+        }.items():
             monkeypatch.setenv(name, value)
 
     def run(self, text: str | bytes | None, *options: str) -> Result:

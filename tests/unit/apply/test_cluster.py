@@ -21,7 +21,10 @@ from tests.unit.tools.fake_manager import FakeManager
 from .desk import CIB, SETTINGS, WEB, Desk, document
 
 SLOWER = "token_ms = 2000\n" + SETTINGS
-THREE = SETTINGS.replace("two_node = true", "").replace('" }', '", node3 = "127.0.0.3" }') + '[[nodes]]\nname = "node3"\nid = 3\n'
+THREE = (
+    SETTINGS.replace("two_node = true", "").replace('" }', '", node3 = "127.0.0.3" }')
+    + '[[nodes]]\nname = "node3"\nid = 3\n'
+)
 
 
 class Manager(FakeManager):
@@ -30,7 +33,9 @@ class Manager(FakeManager):
     def __init__(self, directory: str) -> None:
         super().__init__(directory)
         self.cib = Cib.parse(CIB.encode())
-        self.agreed = msgspec.structs.replace(Agreed.of(Settings.parse('node = "node1"\n' + SETTINGS, "")), epoch=1, identity="x")
+        self.agreed = msgspec.structs.replace(
+            Agreed.of(Settings.parse('node = "node1"\n' + SETTINGS, "")), epoch=1, identity="x"
+        )
         self.presence = "online"
         self.is_quorate = True
         self.objections: tuple[str, ...] = ()
@@ -42,7 +47,9 @@ class Manager(FakeManager):
 
     def answers(self, agreed: Agreed) -> Answers:
         now = time.time() * 1000
-        return Answers(found={"node2": Fitness(objections=self.objections, wall_ms=int(now))}, problems={}, began=now, ended=now)
+        return Answers(
+            found={"node2": Fitness(objections=self.objections, wall_ms=int(now))}, problems={}, began=now, ended=now
+        )
 
     def modify(self, section: str, xml: str) -> None:
         assert apply(self.cib, Operation(kind="modify", section=section, xml=xml.encode(), allow_create=True)).rc == 0
@@ -54,14 +61,19 @@ class Manager(FakeManager):
         if isinstance(request, SettingsChange):
             self.agreed = request.next
         if isinstance(request, SettingsChange | SettingsQuery):
-            nodes = (NodeSettings(node="node1", is_here=True), NodeSettings(node="node2", is_here=self.presence == "online"))
+            nodes = (
+                NodeSettings(node="node1", is_here=True),
+                NodeSettings(node="node2", is_here=self.presence == "online"),
+            )
             return SettingsReply(serial=request.serial, agreed=self.agreed, nodes=nodes)
         return super()._work(request)
 
     def _status(self, request: protocol.StatusQuery) -> protocol.StatusReply:
         reply = super()._status(request)
         other = msgspec.structs.replace(reply.nodes[1], presence=self.presence, manager=self.presence == "online")
-        return msgspec.structs.replace(reply, nodes=(reply.nodes[0], other), quorate=self.is_quorate, votes=1 + other.manager)
+        return msgspec.structs.replace(
+            reply, nodes=(reply.nodes[0], other), quorate=self.is_quorate, votes=1 + other.manager
+        )
 
 
 @pytest.fixture
@@ -93,19 +105,28 @@ def test_a_mistake_in_one_part_leaves_the_other_one_alone(desk: Desk, manager: M
 
 
 def test_a_failure_after_the_settings_says_what_was_changed(desk: Desk, manager: Manager) -> None:
-    manager.refuse[str(protocol.CibChange.__struct_config__.tag)] = protocol.Reply(serial=0, rc=106, message="no quorum")
+    manager.refuse[str(protocol.CibChange.__struct_config__.tag)] = protocol.Reply(
+        serial=0, rc=106, message="no quorum"
+    )
     found = desk.told(document(settings=SLOWER))
-    assert (found["exit_code"], found["changed"], found["summary"]) == (106, True, "Changed before this error: settings.")
+    assert (found["exit_code"], found["changed"], found["summary"]) == (
+        106,
+        True,
+        "Changed before this error: settings.",
+    )
     manager.refuse.clear()
     assert desk.applied(document(settings=SLOWER))["settings"] == []
 
 
-@pytest.mark.parametrize(("right", "wrong", "sentence"), [
-    ("id = 2\n", "", "node node2 has the id 2 in the cluster; write id = 2"),
-    ("node2", "nod2", "give a new node a new id, or rename it first: quorate node rename node2 nod2"),
-    ('kind = "udp"', 'kind = "udp"\nnumber = 3', "write number = 0"),
-    ("[quorum]", 'engine = "corosync"\n[quorum]', "`quorate engine corosync`"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("right", "wrong", "sentence"),
+    [
+        ("id = 2\n", "", "node node2 has the id 2 in the cluster; write id = 2"),
+        ("node2", "nod2", "give a new node a new id, or rename it first: quorate node rename node2 nod2"),
+        ('kind = "udp"', 'kind = "udp"\nnumber = 3', "write number = 0"),
+        ("[quorum]", 'engine = "corosync"\n[quorum]', "`quorate engine corosync`"),
+    ],
+)
 def test_what_a_document_cannot_change(desk: Desk, manager: Manager, right: str, wrong: str, sentence: str) -> None:
     assert sentence in desk.refused(SETTINGS.replace(right, wrong))
     assert manager.changes == []
@@ -122,7 +143,9 @@ def test_a_node_is_removed_only_when_it_was_stopped(desk: Desk, manager: Manager
 def test_a_change_is_refused_while_a_node_is_unreachable(desk: Desk, manager: Manager, presence: str) -> None:
     manager.presence = presence
     for options in ((), ("--check",)):
-        assert "node2 is unreachable and may still run services; start or" in desk.refused(document(), *options, code=107)
+        assert "node2 is unreachable and may still run services; start or" in desk.refused(
+            document(), *options, code=107
+        )
     desk.refused(SLOWER, "--force", code=107)
     assert manager.changes == []
     desk.applied(document(), "--force")  # as when the fence device must be corrected
@@ -136,7 +159,10 @@ def test_a_node_that_is_certainly_off_is_a_warning(desk: Desk, manager: Manager)
 
 def test_half_a_cluster_does_not_even_say_that_all_is_well(desk: Desk, manager: Manager) -> None:
     manager.presence, manager.is_quorate = "lost", False
-    assert desk.refused(SETTINGS, "--check", "--force", code=106) == "node1 has no quorum (1 of 2 votes); start or reconnect node2"
+    assert (
+        desk.refused(SETTINGS, "--check", "--force", code=106)
+        == "node1 has no quorum (1 of 2 votes); start or reconnect node2"
+    )
 
 
 def test_without_a_manager_it_says_to_start_quorate(desk: Desk, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -28,7 +28,9 @@ def test_a_new_machine_gets_the_whole_file(desk: Desk, settings: str) -> None:
     assert desk.told(document(settings=settings), "--check", *LOCAL)["exit_code"] == 2 and not desk.config.exists()
     found = desk.applied(document(settings=settings), *LOCAL)["machine"]
     assert (found["node"], found["has_key"], found["has_joined"], found["is_running"]) == ("node2", False, False, False)
-    desk.applied(document(settings="token_ms = 2000\n" + settings.replace("[quorum]\ntwo_node = true\n", "")), "--local")
+    desk.applied(
+        document(settings="token_ms = 2000\n" + settings.replace("[quorum]\ntwo_node = true\n", "")), "--local"
+    )
     written = read_settings(desk.config)
     assert (written.node, written.token_ms, written.quorum.two_node) == ("node2", 2000, False)
 
@@ -38,7 +40,9 @@ def test_a_member_gets_only_its_own_keys(desk: Desk, settings: str) -> None:
     desk.config.write_text("# by hand\nmanager_stall_ms = 20000\n" + desk.config.read_text())
     has_joined(desk)
     assert desk.unchanged(document(settings="token_ms = 2000\n" + settings), "--local")["machine"]["has_joined"]
-    desk.applied(document(settings=f'log_file = "/var/log/q"\n{settings}[console]\nlisten = "127.0.0.1:8443"\n'), "--local")
+    desk.applied(
+        document(settings=f'log_file = "/var/log/q"\n{settings}[console]\nlisten = "127.0.0.1:8443"\n'), "--local"
+    )
     written = read_settings(desk.config)
     assert (written.log_file, written.manager_stall_ms, written.console.is_on) == ("/var/log/q", 20000, True)
     assert desk.config.read_text().startswith("# by hand\n")
@@ -56,5 +60,7 @@ def test_what_would_damage_a_member_is_refused(desk: Desk, settings: str) -> Non
 def test_a_new_machine_must_fit(desk: Desk, settings: str) -> None:
     assert "say which one it is with --node" in desk.refused(document(settings=settings), "--local")
     assert "there is no node node3" in desk.refused(document(settings=settings), "--local", "--node", "node3")
-    assert "no such agent; did you mean Dummy?" in desk.refused(document(WEB.replace("Dummy", "Dumy"), settings=settings), *LOCAL)
+    assert "no such agent; did you mean Dummy?" in desk.refused(
+        document(WEB.replace("Dummy", "Dumy"), settings=settings), *LOCAL
+    )
     assert "has no settings for this machine" in desk.refused(document(), *LOCAL)

@@ -7,7 +7,9 @@ import pytest
 from .desk import WEB, Desk, document
 
 OTHER_STATE = WEB.replace("/run/one", "/run/two")
-DATABASE = "property stonith-enabled=false\nprimitive db ocf:pacemaker:Stateful params state=/a op monitor interval=10s\n"
+DATABASE = (
+    "property stonith-enabled=false\nprimitive db ocf:pacemaker:Stateful params state=/a op monitor interval=10s\n"
+)
 
 
 @pytest.fixture
@@ -28,15 +30,21 @@ def test_check_tells_the_outage_and_changes_nothing(web: Desk) -> None:
     done = web.run(document(WEB.replace("10.0.0.100", "10.0.0.101")), "--check")
     assert (done.return_value, web.files()) == (2, before)
     assert "+     params ip=10.0.0.101" in done.stdout and "Restart address (node1)" in done.stdout
-    assert done.stdout.splitlines()[-1].startswith("Predicted outage: address about ") and ", server about " in done.stdout
+    assert (
+        done.stdout.splitlines()[-1].startswith("Predicted outage: address about ") and ", server about " in done.stdout
+    )
     assert web.run(document(), "--check").return_value == 0
 
 
 def test_the_outage_is_made_of_the_times_that_agents_needed(web: Desk) -> None:
     text = web.shell.path.read_text().replace('exec-time="0"', 'exec-time="4000"')
     web.shell.path.write_text(text)
-    assert web.told(document(OTHER_STATE), "--check")["outage"]["away_s"] == {"server": 5.0}  # no stop was measured yet: 1 s
-    assert "server would be away for about 5 s, and the limit is 2 s" in web.refused(document(OTHER_STATE), "--max-outage", "2", code=107)
+    assert web.told(document(OTHER_STATE), "--check")["outage"]["away_s"] == {
+        "server": 5.0
+    }  # no stop was measured yet: 1 s
+    assert "server would be away for about 5 s, and the limit is 2 s" in web.refused(
+        document(OTHER_STATE), "--max-outage", "2", code=107
+    )
     web.applied(document(OTHER_STATE), "--max-outage", "5")
 
 
@@ -44,7 +52,10 @@ def test_a_service_that_could_run_nowhere_is_beyond_any_limit(web: Desk) -> None
     banned = document(WEB + "location nowhere web rule -inf: defined #uname\n")
     assert web.told(banned, "--check")["outage"]["lost"] == ["address", "server"]
     assert "could run nowhere" in web.refused(banned, "--max-outage", "600", code=107)
-    assert web.applied(document(more='stopped = ["web"]'), "--max-outage", "0")["outage"]["stops"] == ["address", "server"]
+    assert web.applied(document(more='stopped = ["web"]'), "--max-outage", "0")["outage"]["stops"] == [
+        "address",
+        "server",
+    ]
 
 
 def test_a_clone_serves_while_one_instance_stays_and_a_database_while_it_is_promoted(desk: Desk) -> None:
@@ -62,16 +73,19 @@ def test_nobody_is_asked_in_a_script(desk: Desk) -> None:
 
 
 @pytest.mark.parametrize("options", ["", "prune = true"])
-@pytest.mark.parametrize(("line", "kept"), [
-    ("node standby node2", "node2: standby=on"),
-    ("node standby node2 reboot", "node2: standby=on until it reboots"),
-    ("node maintenance node2", "node2: maintenance=true"),
-    ("resource stop web", "web: target-role=Stopped"),
-    ("resource unmanage server", "server: is-managed=false"),
-    ("resource maintenance web", "web: maintenance=true"),
-    ("resource move web node2", "location cli-prefer-web"),
-    ("maintenance on", "the cluster: maintenance-mode=true"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("line", "kept"),
+    [
+        ("node standby node2", "node2: standby=on"),
+        ("node standby node2 reboot", "node2: standby=on until it reboots"),
+        ("node maintenance node2", "node2: maintenance=true"),
+        ("resource stop web", "web: target-role=Stopped"),
+        ("resource unmanage server", "server: is-managed=false"),
+        ("resource maintenance web", "web: maintenance=true"),
+        ("resource move web node2", "location cli-prefer-web"),
+        ("maintenance on", "the cluster: maintenance-mode=true"),
+    ],
+)
 def test_what_an_operator_has_set_stays(web: Desk, line: str, kept: str, options: str) -> None:
     web.crm(line)
     assert web.unchanged(document(more=options))["kept"] == [kept]
@@ -99,7 +113,9 @@ def test_a_document_that_names_standby_ends_it(web: Desk, lifetime: str) -> None
     if lifetime == "forever":
         web.unchanged(document("node node2 attributes standby=true\n"))
     found = web.applied(online)
-    assert found["kept"] == [] and [each.removesuffix(" until it reboots") for each in found["ended"]] == ["node2: standby=on"]
+    assert found["kept"] == [] and [each.removesuffix(" until it reboots") for each in found["ended"]] == [
+        "node2: standby=on"
+    ]
 
 
 def test_resources_are_stopped_and_started_as_the_document_lists_them(web: Desk) -> None:
@@ -133,7 +149,9 @@ def test_only_prune_and_absent_remove_and_never_what_runs(web: Desk) -> None:
     web.crm("configure property agents-data: site=a")
     web.settle()
     web.unchanged(document())
-    assert "remove extra while running; stop that first: crm resource stop extra" in web.refused(document(more="prune = true"), code=107)
+    assert "remove extra while running; stop that first: crm resource stop extra" in web.refused(
+        document(more="prune = true"), code=107
+    )
     web.applied('[resources]\nstopped = ["extra", "web"]\n')
     web.applied(document(more="prune = true"))
     left = web.crm("configure show")
@@ -154,7 +172,12 @@ def test_a_group_as_xml(desk: Desk) -> None:
 
 
 def test_what_is_exported_changes_nothing_and_has_no_state_of_the_moment(web: Desk) -> None:
-    for line in ("node standby node2", "resource ban web node2", "resource unmanage web", "node attribute node1 set rack 1"):
+    for line in (
+        "node standby node2",
+        "resource ban web node2",
+        "resource unmanage web",
+        "node attribute node1 set rack 1",
+    ):
         web.crm(line)
     text = web.run(None, "--export").stdout
     assert "rack=1" in text and not any(word in text for word in ("standby", "cli-", "is-managed", "dc-version"))
@@ -171,7 +194,10 @@ def test_the_failover_time_of_a_new_cluster_is_neither_pruned_nor_exported(web: 
 
 def test_a_secret_in_a_url_is_not_shown_and_its_mask_is_never_stored(web: Desk) -> None:
     recipients = 'to "https://anna:tiger@example.org/" to "https://example.org/?token=tiger1" to "https://example.org/?token=tiger2"'
-    crm = WEB.replace("state=/run/one", 'state=/run/one fake="db://anna:tiger@example.org/"') + f"\nalert hook /bin/true {recipients}\n"
+    crm = (
+        WEB.replace("state=/run/one", 'state=/run/one fake="db://anna:tiger@example.org/"')
+        + f"\nalert hook /bin/true {recipients}\n"
+    )
     done = web.run(document(crm), "--yes", "--force")
     assert done.return_value == 0 and "https://anna:******@example.org/" in done.stdout and "tiger" not in done.output
     exported = web.run(None, "--export").stdout

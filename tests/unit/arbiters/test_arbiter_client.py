@@ -38,7 +38,9 @@ def test_a_witness_whose_token_comes_late_is_written_to_without_being_asked(
 
     async def scenario() -> None:
         posted: list[events.Event] = []
-        one = arbiter_client.ArbiterClient((arbiter("witness"), arbiter("lock")), lambda: surroundings(tmp_path), posted.append, open_)
+        one = arbiter_client.ArbiterClient(
+            (arbiter("witness"), arbiter("lock")), lambda: surroundings(tmp_path), posted.append, open_
+        )
         one.begin()
         await come(lambda: len(tried) >= 2)
         token.touch()

@@ -41,15 +41,22 @@ def strict(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ssl, "create_default_context", strictly)
 
 
-def _sign(directory: Path, name: str, issuer: str, signed_by: ec.EllipticCurvePrivateKey | None) -> ec.EllipticCurvePrivateKey:
+def _sign(
+    directory: Path, name: str, issuer: str, signed_by: ec.EllipticCurvePrivateKey | None
+) -> ec.EllipticCurvePrivateKey:
     """`openssl x509 -req`, and `openssl req -x509` with one extension (`signed_by` None: by itself)."""
     key = ec.generate_private_key(ec.SECP256R1())
     subject, by = (x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, each)]) for each in (name, issuer))
     made = (
-        x509.CertificateBuilder().subject_name(subject).issuer_name(by).public_key(key.public_key())
-        .serial_number(x509.random_serial_number()).not_valid_before(BEGIN).not_valid_after(END)
+        x509.CertificateBuilder()
+        .subject_name(subject)
+        .issuer_name(by)
+        .public_key(key.public_key())
+        .serial_number(x509.random_serial_number())
+        .not_valid_before(BEGIN)
+        .not_valid_after(END)
         .add_extension(x509.SubjectAlternativeName([x509.IPAddress(ipaddress.ip_address("127.0.0.1"))]), False)
-    )  # fmt: skip
+    )
     if signed_by is None:
         made = made.add_extension(x509.BasicConstraints(ca=True, path_length=None), False)
     certificate = made.sign(signed_by or key, hashes.SHA256())
@@ -124,7 +131,15 @@ def test_the_fence_agent_of_the_witness_accepts_them(authority: Path, tmp_path: 
 
 
 def test_the_certificate_that_init_makes_is_accepted_by_the_strictest(tmp_path: Path):
-    arguments = [str(tmp_path / "arbiter.toml"), "--state-dir", str(tmp_path / "state"), "--name", "127.0.0.1", "--name", "locks"]
+    arguments = [
+        str(tmp_path / "arbiter.toml"),
+        "--state-dir",
+        str(tmp_path / "state"),
+        "--name",
+        "127.0.0.1",
+        "--name",
+        "locks",
+    ]
     done = CliRunner().invoke(arbiter, ["init", *arguments])
     assert done.exit_code == 0 and "made for 127.0.0.1, locks" in done.output
     for kind in ("crt", "key"):

@@ -28,7 +28,9 @@ def token(tmp_path: Path) -> str:
 
 
 def tried(tmp_path: Path, kind: str, **options: str) -> str:
-    return arbiter_client.try_arbiters((arbiter(kind, **options),), lambda: surroundings(tmp_path)).get(f"my-{kind}", "")
+    return arbiter_client.try_arbiters((arbiter(kind, **options),), lambda: surroundings(tmp_path)).get(
+        f"my-{kind}", ""
+    )
 
 
 @pytest.mark.parametrize("kind", ["lock", "witness"])

@@ -165,12 +165,19 @@ def test_of_two_sides_the_one_that_serves_asks_first() -> None:
         (Verdict.SILENT, Verdict.GRANTED, "second"),
     ],
 )
-def test_of_two_halves_with_one_of_two_arbiters_each_one_gives_way(first: Verdict, second: Verdict, given_back: str) -> None:
+def test_of_two_halves_with_one_of_two_arbiters_each_one_gives_way(
+    first: Verdict, second: Verdict, given_back: str
+) -> None:
     one = ArbitrationRig(LOCK, Arbiter(name="second", kind="lock"), votes={"n1": 1, "n2": 1, "n3": 1, "n4": 1})
     one.view(votes=2)
     verdicts = {"lock": first, "second": second}
     for question in one.asked[:]:
-        one.answer(verdicts[question.arbiter], question, token=1, holder="n3" if verdicts[question.arbiter] is Verdict.HELD else "")
+        one.answer(
+            verdicts[question.arbiter],
+            question,
+            token=1,
+            holder="n3" if verdicts[question.arbiter] is Verdict.HELD else "",
+        )
     one.wait(500)
     released = {question.arbiter for question in one.asked if question.operation is Operation.RELEASE}
     assert released == ({given_back} if given_back else set())
@@ -327,7 +334,9 @@ def test_a_member_that_is_still_joining_the_new_view_is_not_lost(joining: tuple[
     one.view(alone=False)
     one.answer(Verdict.GRANTED, token=7)
     one.take(one.machine.view_changed(one.now))
-    facts = ArbitrationFacts(synced=True, is_dc=True, votes=1, largest=1, complete=False, members=("n1",), lost=(), joining=joining)
+    facts = ArbitrationFacts(
+        synced=True, is_dc=True, votes=1, largest=1, complete=False, members=("n1",), lost=(), joining=joining
+    )
     one.take(one.machine.consider(facts, one.now))
     one.take(one.machine.leave(one.now))
     assert (one.operations()[-1] is Operation.RELEASE) is gives_back
@@ -457,7 +466,11 @@ def test_what_the_log_lost_is_asked_for_again_soon() -> None:
 def test_an_unknown_word_in_the_log_changes_nothing() -> None:
     one = ArbitrationRig(LOCK)
     one.view()
-    one.take(one.machine.applied(entries.ArbiterGrant(arbiter="lock", key=1, verdict="perhaps"), one.now, mine=False, index=1))
+    one.take(
+        one.machine.applied(
+            entries.ArbiterGrant(arbiter="lock", key=1, verdict="perhaps"), one.now, mine=False, index=1
+        )
+    )
     assert one.granted == 0 and one.reports[-1].code == "arbiter-word-unknown"
 
 
@@ -523,7 +536,9 @@ def test_an_arbiter_that_gets_other_votes_is_asked_once_for_both_settings() -> N
 
 def changing(one: ArbitrationRig, following: Arbiter) -> Electorate:
     """The first step from the present arbiter to this one, as every member takes it. Returns who votes after the second."""
-    agreed = Agreed(cluster="c", nodes=(), links=(), engine="heartbeat", token_ms=1000, quorum=Quorum(), arbiters=(LOCK,))
+    agreed = Agreed(
+        cluster="c", nodes=(), links=(), engine="heartbeat", token_ms=1000, quorum=Quorum(), arbiters=(LOCK,)
+    )
     step = agreement.begun(agreed, msgspec.structs.replace(agreed, arbiters=(following,)))
     after = Electorate(votes=one.electorate.votes, arbiter_votes=following.weight)
     both = msgspec.structs.replace(after, former=one.electorate)
@@ -540,7 +555,10 @@ def test_members_of_the_last_release_hear_of_the_grant_for_the_next_settings_too
     changing(one, Arbiter(name=name, kind="lock", votes=2))
     one.view()
     one.answer(Verdict.GRANTED, token=4)
-    assert [(word.arbiter, word.verdict) for word in one.logged] == [(f"{name}{COMING}", "granted"), ("lock", "granted")]
+    assert [(word.arbiter, word.verdict) for word in one.logged] == [
+        (f"{name}{COMING}", "granted"),
+        ("lock", "granted"),
+    ]
     assert one.logged[0] == msgspec.structs.replace(one.logged[1], arbiter=f"{name}{COMING}")
 
 

@@ -19,9 +19,18 @@ from tests.rig import Rig
 BOOT, FORMER = b"b" * 16, b"f" * 16
 HEADER = Header(disk=b"d" * 16, key=b"o" * 32, block_bytes=512, cluster="c", created=0, base_term=10, nodes=(1, 2))
 SETUP = disk.Setup(
-    arbiter="qd", header=HEADER, slot=0, boot=BOOT, names=("n1", "n2"), interval_ms=500, timeout_ms=1_000, watch_ms=3_000,
-    drift_ppm=10_000, watchdog_ms=5_000, death_ms=9_000,
-)  # fmt: skip
+    arbiter="qd",
+    header=HEADER,
+    slot=0,
+    boot=BOOT,
+    names=("n1", "n2"),
+    interval_ms=500,
+    timeout_ms=1_000,
+    watch_ms=3_000,
+    drift_ppm=10_000,
+    watchdog_ms=5_000,
+    death_ms=9_000,
+)
 
 DAMAGED = say("disk.damaged")
 PEER = Record(node_id=2, boot=b"p" * 16, sequence=1, interval_ms=500, manager=True, sees=0b10)
@@ -78,8 +87,16 @@ def begun(setup: disk.Setup = SETUP, own: Record | Fault | None = None) -> DiskR
 
 def question(operation: Operation = Operation.ACQUIRE, holder: str = "n1") -> Question:
     return Question(
-        arbiter="qd", key=1, operation=operation, cluster="c", holder=holder, epoch=1, lineage=1, lease_ms=8_000, members=("n1",)
-    )  # fmt: skip
+        arbiter="qd",
+        key=1,
+        operation=operation,
+        cluster="c",
+        holder=holder,
+        epoch=1,
+        lineage=1,
+        lease_ms=8_000,
+        members=("n1",),
+    )
 
 
 def letter(boot: bytes = BOOT, number: int = 77, how: str = "off") -> Letter:
@@ -133,7 +150,9 @@ def test_a_question_of_another_node_and_a_second_question() -> None:
     machine.give(disk.Questioned(client=2, question=question()))
     machine.give(disk.Questioned(client=3, question=question()))
     machine.serve()
-    replies = {effect.client: effect.answer for effect in machine.all_of(disk.DiskReply) if isinstance(effect, disk.DiskReply)}
+    replies = {
+        effect.client: effect.answer for effect in machine.all_of(disk.DiskReply) if isinstance(effect, disk.DiskReply)
+    }
     assert "n2 must ask on its own node" in replies[1].detail
     assert "a newer question took its place" in replies[2].detail
     assert (replies[3].verdict, replies[3].token) == (Verdict.GRANTED, 11)
@@ -320,8 +339,6 @@ def test_a_node_that_came_later_may_hold_the_lease() -> None:
     assert "node 3 holds it (term 12)" in second.detail
 
 
-# ---- eviction ---------------------------------------------------------------------------------------------------------
-
 TARGET = Record(node_id=2, boot=b"p" * 16, sequence=10, death_ms=9_000)
 TO_TARGET = letter(boot=b"p" * 16)
 
@@ -440,7 +457,9 @@ def test_the_boot_that_is_meant_may_come_to_the_disk_after_its_letter() -> None:
     assert look(made, former, TO_TARGET, 5 * SECOND) is None
     assert look(made, msgspec.structs.replace(TARGET, sequence=11), TO_TARGET, 6 * SECOND) is None
     assert made.wait_ms > 9_000
-    outcome = look(made, msgspec.structs.replace(TARGET, sequence=11), TO_TARGET, 7 * SECOND + made.wait_ms * MILLISECOND)
+    outcome = look(
+        made, msgspec.structs.replace(TARGET, sequence=11), TO_TARGET, 7 * SECOND + made.wait_ms * MILLISECOND
+    )
     assert outcome is not None
     assert outcome.off
 
@@ -448,9 +467,6 @@ def test_the_boot_that_is_meant_may_come_to_the_disk_after_its_letter() -> None:
 def test_a_node_that_never_wrote_gets_no_letter() -> None:
     assert Eviction.refused("n2", Record(node_id=2, boot=form.NO_BOOT)) == say("disk.never-written", node="n2")
     assert Eviction.refused("n2", Fault(what=DAMAGED)) == say("disk.slot", node="n2", fault=DAMAGED)
-
-
-# ---- times ------------------------------------------------------------------------------------------------------------
 
 
 def test_the_defaults_add_up() -> None:

@@ -147,7 +147,9 @@ def test_it_is_not_given_away_while_a_member_counts_it_that_has_not_heard_that_i
     assert cluster.counted("n1") == 1 and cluster.counted("n2") == 0
     assert cluster.asked.count(("n2", Operation.RELEASE)) == 0
     cluster.view(("n2",), ("n1",))  # noticed at last; n1 may be late
-    cluster.machines["n2"].electorate = Electorate(votes=dict.fromkeys("abcdefg", 1), arbiter_votes=1)  # n2 has no use for it
+    cluster.machines["n2"].electorate = Electorate(
+        votes=dict.fromkeys("abcdefg", 1), arbiter_votes=1
+    )  # n2 has no use for it
     cluster.wait(1_900)  # two tokens are 2 s
     assert cluster.asked.count(("n2", Operation.RELEASE)) == 0
     cluster.wait(2_000)
@@ -170,7 +172,9 @@ def test_two_that_both_think_they_serve_are_not_both_granted_it() -> None:
     cluster.machines["n1"]._serves = lambda: True
     cluster.least.clear()
     cluster.wait(10 * LOCK.lease_ms)
-    assert cluster.holder == "n2" and cluster.least == {"n1": 1, "n2": 1}, "the refusal of one ends nothing of the other's"
+    assert cluster.holder == "n2" and cluster.least == {"n1": 1, "n2": 1}, (
+        "the refusal of one ends nothing of the other's"
+    )
 
 
 def test_a_holder_that_is_not_the_dc_of_its_side_goes_on() -> None:
@@ -202,7 +206,11 @@ def test_a_manager_that_was_restarted_takes_up_what_its_node_holds() -> None:
     token = cluster.model.token
     cluster.restart("n2")
     cluster.wait(SETTLED_MS)
-    assert (cluster.holder, cluster.model.token, cluster.counted("n1")) == ("n2", token + 1, 1)  # each acquisition gives a new token
+    assert (cluster.holder, cluster.model.token, cluster.counted("n1")) == (
+        "n2",
+        token + 1,
+        1,
+    )  # each acquisition gives a new token
 
 
 def test_a_forgotten_holder_of_the_same_side_keeps_nobody_from_it_for_ever() -> None:

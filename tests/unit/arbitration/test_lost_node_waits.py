@@ -16,8 +16,12 @@ BEGIN = 1_000 * SECOND
     [
         pytest.param(waits.manager_grace_until(BEGIN, 10_000), 10, id="manager grace"),
         pytest.param(waits.engine_restart_until(BEGIN, 5 * SECOND, 0, BEGIN), 3, id="engine restart, one sign"),
-        pytest.param(waits.engine_restart_until(BEGIN, 5 * SECOND, 0, BEGIN + 4 * SECOND), 5, id="engine restart, signs go on"),
-        pytest.param(waits.engine_restart_until(BEGIN, 5 * SECOND, 4 * SECOND, BEGIN), 1, id="engine restart, away before"),
+        pytest.param(
+            waits.engine_restart_until(BEGIN, 5 * SECOND, 0, BEGIN + 4 * SECOND), 5, id="engine restart, signs go on"
+        ),
+        pytest.param(
+            waits.engine_restart_until(BEGIN, 5 * SECOND, 4 * SECOND, BEGIN), 1, id="engine restart, away before"
+        ),
         pytest.param(waits.engine_change_until(BEGIN, 1_000, 0), 19, id="engine change"),
         pytest.param(waits.engine_change_until(BEGIN, 1_000, 20_000), 39, id="engine change without fencing"),
         pytest.param(waits.never_seen_until(BEGIN, 20_000), 20, id="never seen"),
@@ -35,7 +39,11 @@ def test_a_wait_lasts_as_long_as_the_table_says(until: int, seconds: int) -> Non
 
 
 def test_an_engine_is_awaited_no_longer_than_a_manager_unless_its_node_must_stop_first() -> None:
-    assert [waits.engine_grace_ms(*given) for given in ((10_000, 0), (2_000, 0), (10_000, 20_000))] == [5_000, 2_000, 25_000]
+    assert [waits.engine_grace_ms(*given) for given in ((10_000, 0), (2_000, 0), (10_000, 20_000))] == [
+        5_000,
+        2_000,
+        25_000,
+    ]
 
 
 def test_an_operators_word_ends_the_takeover_delay_or_makes_it_endless() -> None:

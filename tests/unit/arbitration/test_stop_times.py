@@ -14,10 +14,13 @@ RULE = '<rule id="r" score="0"><date_expression id="e" operation="lt" end="2020-
 
 @pytest.mark.parametrize(
     "stop",
-    ['<op id="o" name="stop" interval="0" timeout="5min"/>', f'<op id="o" name="stop" interval="0">{PAIR.format("")}</op>',
-     f'<op id="o" name="stop" interval="0">{PAIR.format(RULE)}</op>'],
+    [
+        '<op id="o" name="stop" interval="0" timeout="5min"/>',
+        f'<op id="o" name="stop" interval="0">{PAIR.format("")}</op>',
+        f'<op id="o" name="stop" interval="0">{PAIR.format(RULE)}</op>',
+    ],
     ids=["attribute", "meta attribute", "under a rule"],
-)  # fmt: skip
+)
 def test_the_timeout_counts_wherever_it_stands(stop: str) -> None:
     cib = Cib.empty()
     resources = cib.section("resources")

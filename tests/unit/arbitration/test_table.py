@@ -133,7 +133,9 @@ def test_a_tie_is_broken_for_one_side(size: int) -> None:
 
 
 def test_what_a_side_does_is_a_code() -> None:
-    found = {row.outcome.code for policy in POLICIES for row in decisions(electorate((LOCK, GATE)), (LOCK, GATE), policy)}
+    found = {
+        row.outcome.code for policy in POLICIES for row in decisions(electorate((LOCK, GATE)), (LOCK, GATE), policy)
+    }
     assert found >= {f"decisions.{name}" for name in ("deliberates", "takes-over", "keeps", "stops")}
 
 

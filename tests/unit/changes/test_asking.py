@@ -17,11 +17,17 @@ from quorate.tools.setup.init import first_configuration
 
 SETTINGS = Settings.parse(
     first_configuration(
-        cluster="demo", this="n1", members=[("n1", ["10.0.0.1"]), ("n2", ["10.0.0.2"])], cables=[], port=5405, token_ms=1000,
-        baud=115200, places={},
+        cluster="demo",
+        this="n1",
+        members=[("n1", ["10.0.0.1"]), ("n2", ["10.0.0.2"])],
+        cables=[],
+        port=5405,
+        token_ms=1000,
+        baud=115200,
+        places={},
     ),
     "quorate.toml",
-)  # fmt: skip
+)
 WORK = Follow(agreed=Agreed.of(SETTINGS))
 HERE = courier.NodeAnswer(data=b"x")
 
@@ -63,6 +69,8 @@ def test_a_change_waits_for_a_manager_that_is_absent_for_a_moment(monkeypatch: p
     told = [["online", "graced"], ["online", "joining"], ["online", "left"]]
     monkeypatch.setattr(cluster, "_POLL_SECONDS", 0)
     asking = cluster.ChangedCluster.__new__(cluster.ChangedCluster)
-    monkeypatch.setattr(asking, "status", lambda: SimpleNamespace(nodes=[SimpleNamespace(presence=each) for each in told.pop(0)]))
+    monkeypatch.setattr(
+        asking, "status", lambda: SimpleNamespace(nodes=[SimpleNamespace(presence=each) for each in told.pop(0)])
+    )
     asking.await_managers()
     assert told == []

@@ -34,9 +34,15 @@ class Standing:
 
     def __init__(self, home: Path) -> None:
         text = first_configuration(
-            cluster="demo", this="n1", members=[("n1", ["10.0.0.1"]), ("n2", ["10.0.0.2"])], cables=[], port=5405,
-            token_ms=1000, baud=115200, places={},
-        )  # fmt: skip
+            cluster="demo",
+            this="n1",
+            members=[("n1", ["10.0.0.1"]), ("n2", ["10.0.0.2"])],
+            cables=[],
+            port=5405,
+            token_ms=1000,
+            baud=115200,
+            places={},
+        )
         self.path = home / "quorate.toml"
         self.path.write_text(text)
         self.settings = Settings.parse(text, str(self.path))
@@ -55,11 +61,17 @@ class Standing:
     def status(self) -> protocol.StatusReply:
         nodes = tuple(
             protocol.NodeFacts(
-                id=node.id, name=node.name, in_view=node.name in self.up, manager=node.name in self.up, synced=True,
-                boot_id="", feature_set="", votes=1,
+                id=node.id,
+                name=node.name,
+                in_view=node.name in self.up,
+                manager=node.name in self.up,
+                synced=True,
+                boot_id="",
+                feature_set="",
+                votes=1,
             )
             for node in self.agreed.nodes
-        )  # fmt: skip
+        )
         return protocol.StatusReply(serial=0, cib=CIB, nodes=nodes)
 
     def answers(self, agreed: Agreed) -> Answers:
@@ -135,7 +147,9 @@ def test_one_objection_ends_it_for_all(cluster):
     cluster.says["n2"] = Fitness(objections=(strange,), keys=("k",), wall_ms=int(time.time() * 1000))
     told = refused("link change net0 n2=10.0.0.9 --yes")
     assert told == f"error: n2: {strange}\nerror: nothing was changed\n"
-    cluster.says["n2"] = Fitness(keys=("other",), file=cluster.agreed.bare, wall_ms=int(time.time() * 1000) - 5 * 31_556_952_000)
+    cluster.says["n2"] = Fitness(
+        keys=("other",), file=cluster.agreed.bare, wall_ms=int(time.time() * 1000) - 5 * 31_556_952_000
+    )
     told = refused("set token_ms=2000 --yes")
     assert "n2: its clock is 5 years off" in told and "n2: it has another key than n1" in told
     cluster.says, cluster.silent = {}, {"n2": "it did not answer in time"}
@@ -145,9 +159,12 @@ def test_one_objection_ends_it_for_all(cluster):
 
 def test_an_arbiter_that_a_node_cannot_ask_is_not_counted_on(cluster):
     silent = Fitness(
-        arbiters={"office": "nobody answers"}, warnings=("arbiter office: nobody answers",), keys=("k",), file=cluster.agreed.bare,
+        arbiters={"office": "nobody answers"},
+        warnings=("arbiter office: nobody answers",),
+        keys=("k",),
+        file=cluster.agreed.bare,
         wall_ms=int(time.time() * 1000),
-    )  # fmt: skip
+    )
     cluster.says = {"n1": silent, "n2": silent}
     line = "arbiter add office lock url=https://lock:5480 token_file=/etc/quorate/token --yes"
     assert "arbiter office is of use to no node: nobody answers" in refused(line)
@@ -233,7 +250,9 @@ def test_what_costs_the_quorum_is_refused_before_anybody_is_asked(cluster):
     quorate("node add n3 10.0.0.3 --yes --no-invite")
     cluster.up = ["n1", "n2"]
     told = refused("set votes.n3=5 --yes")
-    assert told.startswith("error: the nodes that are up would have 2 of 7 votes, and 4 are needed, so everything would stop")
+    assert told.startswith(
+        "error: the nodes that are up would have 2 of 7 votes, and 4 are needed, so everything would stop"
+    )
     cluster.refusal = "n3 is away and not known to be off"
     assert refused("set token_ms=2000 --yes") == "error: n3 is away and not known to be off\n"
 
@@ -257,9 +276,6 @@ def test_a_wrong_argument_is_named(cluster):
     ):
         done = quorate(line)
         assert words in done.stderr
-
-
-# ---- leaving for good -----------------------------------------------------------------------------------------------
 
 
 def test_this_node_leaves_for_good(cluster, monkeypatch):

@@ -65,7 +65,10 @@ def test_only_what_is_new_here_is_tried(home):
         found = fitness(home / "quorate.toml", node_added(agreed, "n3", ["127.0.0.3"]))
         assert (found.objections, found.warnings, found.file) == ((), (), agreed)
         assert len(found.keys) == 1 and found.wall_ms
-        busy = fitness(home / "quorate.toml", link_added(agreed, "net1", {"n1": "127.0.0.9", "n2": "127.0.0.2"}, {"port": str(port + 1)}))
+        busy = fitness(
+            home / "quorate.toml",
+            link_added(agreed, "net1", {"n1": "127.0.0.9", "n2": "127.0.0.2"}, {"port": str(port + 1)}),
+        )
         assert busy.objections == ()
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as other:
             other.bind(("127.0.0.2", 0))
@@ -75,7 +78,8 @@ def test_only_what_is_new_here_is_tried(home):
 
 
 @pytest.mark.parametrize(
-    ("family", "own", "address"), [("AF_INET", "127.0.0.2", "127.0.0.2"), ("AF_INET6", "::1", "::1"), ("AF_INET", "", "127.0.0.2")]
+    ("family", "own", "address"),
+    [("AF_INET", "127.0.0.2", "127.0.0.2"), ("AF_INET6", "::1", "::1"), ("AF_INET", "", "127.0.0.2")],
 )
 def test_a_former_port_is_still_this_nodes(home, family, own, address):
     """After two changes in a row the engine has it open, and no file names it."""
@@ -92,7 +96,9 @@ def test_a_former_port_is_still_this_nodes(home, family, own, address):
 
 def test_an_address_that_is_not_here(home):
     moved = link_changed(present(home), "net0", {"n2": "192.0.2.7"}, {})
-    assert "link net0: 192.0.2.7 is not an address of this machine" in fitness(home / "quorate.toml", moved).objections[0]
+    assert (
+        "link net0: 192.0.2.7 is not an address of this machine" in fitness(home / "quorate.toml", moved).objections[0]
+    )
     other = link_changed(present(home), "net0", {"n1": "192.0.2.7"}, {})
     assert fitness(home / "quorate.toml", other).objections == ()
 

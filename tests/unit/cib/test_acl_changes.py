@@ -35,7 +35,9 @@ def document(*permissions: str, resources: str = RESOURCES) -> Cib:
 def tried(cib: Cib, kind: str, xml: str, section: str | None = None, **more: str) -> int:
     """The exit code; a refused change leaves the document as it was."""
     before = cib.serialize()
-    outcome = apply(cib, Operation(kind=kind, section=section, xml=xml.encode() or None, allow_create=True, user="eve", **more))  # type: ignore[arg-type]
+    outcome = apply(
+        cib, Operation(kind=kind, section=section, xml=xml.encode() or None, allow_create=True, user="eve", **more)
+    )  # type: ignore[arg-type]
     assert outcome.rc == 0 or cib.serialize() == before
     return outcome.rc
 
@@ -76,9 +78,11 @@ def test_nothing_is_deleted_under_the_id_of_what_may_be_written() -> None:
 
 
 def test_comments_are_elements_too() -> None:
-    gone = '<change operation="delete" path="/cib/configuration/resources/primitive[@id=\'web\']/comment" position="0"/>'
+    gone = (
+        '<change operation="delete" path="/cib/configuration/resources/primitive[@id=\'web\']/comment" position="0"/>'
+    )
     assert patched(document(ONE_OPTION), gone) == ExitCode.INSUFFICIENT_PRIV
-    assert patched(document("write reference=\"web\""), gone) == 0
+    assert patched(document('write reference="web"'), gone) == 0
 
 
 def test_a_grant_by_id_is_for_the_element_that_has_the_id() -> None:
@@ -140,7 +144,7 @@ def test_who_may_write_one_role_gives_others_rights_but_not_himself() -> None:
 
 
 def test_the_lists_are_not_replaced_with_what_is_around_them() -> None:
-    cib = document('write xpath="/cib/configuration"', 'deny xpath="//acl_role[@id=\'own\']"')
+    cib = document('write xpath="/cib/configuration"', "deny xpath=\"//acl_role[@id='own']\"")
     configuration = etree.tostring(cib.configuration).decode()
     more = configuration.replace('kind="deny"', 'kind="read"')
     assert tried(cib, "replace", more, "configuration") == ExitCode.INSUFFICIENT_PRIV
@@ -151,14 +155,19 @@ def test_the_lists_are_not_replaced_with_what_is_around_them() -> None:
 
 
 def test_what_an_xpath_looks_at_is_not_changed_to_get_at_more() -> None:
-    cib = document("write xpath=\"//primitive[@description='hers']\"", 'write object-type="primitive" attribute="description"')
+    cib = document(
+        "write xpath=\"//primitive[@description='hers']\"", 'write object-type="primitive" attribute="description"'
+    )
     assert tried(cib, "modify", '<primitive id="db" type="Stateful"/>', "resources") == ExitCode.INSUFFICIENT_PRIV
     assert tried(cib, "modify", '<primitive id="db" description="hers"/>', "resources") == ExitCode.INSUFFICIENT_PRIV
     assert tried(cib, "modify", '<primitive id="db" description="free"/>', "resources") == 0
 
 
 def test_an_ancestor_keeps_what_the_lists_know_it_by() -> None:
-    cib = document("write xpath=\"//primitive[@description='free']//nvpair\"", 'write object-type="primitive" attribute="description"')
+    cib = document(
+        "write xpath=\"//primitive[@description='free']//nvpair\"",
+        'write object-type="primitive" attribute="description"',
+    )
     assert tried(cib, "modify", '<primitive id="web" description="free"/>', "resources") == ExitCode.INSUFFICIENT_PRIV
     assert tried(cib, "modify", '<primitive id="web" description="hers"/>', "resources") == 0
 
@@ -167,7 +176,9 @@ def test_a_patch_set_between_two_documents_is_judged_as_well() -> None:
     """As a shadow configuration is committed."""
     cib = document(ONE_OPTION)
     shadow = cib.copy()
-    assert apply(shadow, Operation(kind="modify", section="crm_config", xml=b'<nvpair id="o-a" value="false"/>')).rc == 0
+    assert (
+        apply(shadow, Operation(kind="modify", section="crm_config", xml=b'<nvpair id="o-a" value="false"/>')).rc == 0
+    )
     assert tried(cib, "patch", diff(cib, shadow).decode()) == ExitCode.INSUFFICIENT_PRIV
     assert tried(cib, "replace", shadow.serialize().decode()) == ExitCode.INSUFFICIENT_PRIV
 
@@ -190,12 +201,15 @@ OLD = """<cib validate-with="pacemaker-1.3" epoch="3" num_updates="2" admin_epoc
 @pytest.mark.parametrize(
     "rule",
     [
-        '<write id="r" ref="web" attribute="description"/>', '<write id="r" ref="web" tag="nvpair"/>',
-        '<write id="r" ref="web" tag="primitive"/>', '<write id="r" xpath="//nvpair" attribute="value"/>',
-        '<read id="r" xpath="//nvpair" attribute="name"/>', '<write id="r" tag="nvpair" attribute="value"/>',
+        '<write id="r" ref="web" attribute="description"/>',
+        '<write id="r" ref="web" tag="nvpair"/>',
+        '<write id="r" ref="web" tag="primitive"/>',
+        '<write id="r" xpath="//nvpair" attribute="value"/>',
+        '<read id="r" xpath="//nvpair" attribute="name"/>',
+        '<write id="r" tag="nvpair" attribute="value"/>',
         '<write id="r" xpath="//resources"/><deny id="d" ref="web" attribute="type"/>',
     ],
-)  # fmt: skip
+)
 def test_an_upgrade_of_the_schema_gives_nobody_more(rule: str) -> None:
     cib = Cib.parse(OLD.format(OPTIONS, RESOURCES, rule).encode())
     before = acl.Permissions(cib, acl.permissions_of(cib, "eve"))

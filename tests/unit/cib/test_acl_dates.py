@@ -17,7 +17,14 @@ TEXT = b"""<cib validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_ep
 @pytest.mark.parametrize(("at", "allowed"), [(3_600, True), (3_601, False)])
 def test_a_user_without_rights_is_refused_from_that_second_on(at: int, allowed: bool) -> None:
     change = entries.Change(
-        request="q", origin="n1", client="cibadmin", user="ann", kind="create", section="resources", allow_create=True, at=at,
+        request="q",
+        origin="n1",
+        client="cibadmin",
+        user="ann",
+        kind="create",
+        section="resources",
+        allow_create=True,
+        at=at,
         xml=b'<primitive id="p" class="ocf" provider="heartbeat" type="Dummy"/>',
-    )  # fmt: skip
+    )
     assert (apply(Cib.parse(TEXT), operation_of(change)).rc == 0) is allowed

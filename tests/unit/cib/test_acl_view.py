@@ -29,23 +29,42 @@ def document(*rules: str) -> Cib:
 ROOT = '<cib epoch="3" num_updates="0" admin_epoch="0" validate-with="pacemaker-3.9">'
 CASES: dict[tuple[str, ...], str | None] = {
     ('deny xpath="/cib"',): None,
-    ('write xpath="//resources"', """deny xpath="//nvpair[@name='passwd']\""""): """<cib><configuration><resources><group id="g">
+    (
+        'write xpath="//resources"',
+        """deny xpath="//nvpair[@name='passwd']\"""",
+    ): """<cib><configuration><resources><group id="g">
 <primitive id="web" class="ocf"><instance_attributes id="web-i"><nvpair id="web-u" name="user" value="www"/></instance_attributes>
 </primitive><primitive id="db" class="lsb"/></group></resources></configuration></cib>""",
-    ('read xpath="/cib"', 'deny xpath="//configuration"', 'read reference="web-i"', 'deny reference="web-u"'): f"""{ROOT}<configuration>
+    (
+        'read xpath="/cib"',
+        'deny xpath="//configuration"',
+        'read reference="web-i"',
+        'deny reference="web-u"',
+    ): f"""{ROOT}<configuration>
 <resources><group id="g"><primitive id="web"><instance_attributes id="web-i"><nvpair id="web-p" name="passwd" value="secret"/>
 </instance_attributes></primitive></group></resources></configuration>{STATUS}</cib>""",
-    ('read xpath="/"', 'deny xpath="//configuration"', 'deny xpath="//nvpair" attribute="value"',
-     'read object-type="primitive" attribute="class"'): f"""{ROOT}<configuration><resources><group id="g"><primitive id="web" class="ocf"/>
+    (
+        'read xpath="/"',
+        'deny xpath="//configuration"',
+        'deny xpath="//nvpair" attribute="value"',
+        'read object-type="primitive" attribute="class"',
+    ): f"""{ROOT}<configuration><resources><group id="g"><primitive id="web" class="ocf"/>
 <primitive id="db" class="lsb"/></group></resources></configuration>{STATUS}</cib>""",
-    ('read object-type="nvpair" attribute="name"', 'write xpath="//node_state" attribute="uname"'): f"""<cib><configuration><crm_config>
+    (
+        'read object-type="nvpair" attribute="name"',
+        'write xpath="//node_state" attribute="uname"',
+    ): f"""<cib><configuration><crm_config>
 <cluster_property_set id="o"><nvpair id="o-a" name="enable-acl"/></cluster_property_set></crm_config><resources><group id="g">
 <primitive id="web"><instance_attributes id="web-i"><nvpair id="web-u" name="user"/><nvpair id="web-p" name="passwd"/></instance_attributes>
 </primitive></group></resources></configuration>{STATUS}</cib>""",
-    ('read xpath="//group"', 'deny object-type="primitive" attribute="id"', 'deny object-type="instance_attributes"'): """<cib>
+    (
+        'read xpath="//group"',
+        'deny object-type="primitive" attribute="id"',
+        'deny object-type="instance_attributes"',
+    ): """<cib>
 <configuration><resources><group id="g"><primitive id="web" class="ocf"/><primitive id="db" class="lsb"/></group></resources>
 </configuration></cib>""",
-}  # fmt: skip
+}
 
 
 @pytest.mark.parametrize(("rules", "expected"), CASES.items())
@@ -71,7 +90,9 @@ def test_the_document_is_whole_again_after_an_error_and_after_sections_were_miss
 def test_nothing_but_what_the_lists_speak_of_is_looked_at_one_by_one() -> None:
     """Each attribute of each element took seconds, in which the manager did nothing else."""
     attributes = " ".join(f'a{number}="{number}"' for number in range(20))
-    operations = "".join(f'<lrm_resource id="r{n}"><lrm_rsc_op id="o{n}" {attributes}/></lrm_resource>' for n in range(10_000))
+    operations = "".join(
+        f'<lrm_resource id="r{n}"><lrm_rsc_op id="o{n}" {attributes}/></lrm_resource>' for n in range(10_000)
+    )
     cib = document('read xpath="/cib"', 'deny object-type="nvpair"')
     cib.status[0].append(etree.fromstring(f"<lrm>{operations}</lrm>"))
     began = time.process_time()
@@ -81,13 +102,25 @@ def test_nothing_but_what_the_lists_speak_of_is_looked_at_one_by_one() -> None:
 
 
 EVALUATED = [
-    "/", "/cib", "//nodes//nvpair[@name='standby']", "//nvpair[contains(@name, 'pass') or starts-with(@name,\"pw\")]",
-    "//a[not(@b)] | //c/@d", "//nvpair[@name!='passwd' and not(@value = '|')]",
-]  # fmt: skip
+    "/",
+    "/cib",
+    "//nodes//nvpair[@name='standby']",
+    "//nvpair[contains(@name, 'pass') or starts-with(@name,\"pw\")]",
+    "//a[not(@b)] | //c/@d",
+    "//nvpair[@name!='passwd' and not(@value = '|')]",
+]
 NOT_EVALUATED = [
-    "", "//a[", "nvpair", "//*[count(//*) > 1]", "//primitive[@id=//tag/obj_ref/@id]", "//a |", "//a || //b", "//a[not(b)]", "count(//a)",
+    "",
+    "//a[",
+    "nvpair",
+    "//*[count(//*) > 1]",
+    "//primitive[@id=//tag/obj_ref/@id]",
+    "//a |",
+    "//a || //b",
+    "//a[not(b)]",
+    "count(//a)",
     " | ".join(["//a"] * 9),
-]  # fmt: skip
+]
 
 
 @pytest.mark.parametrize("xpath", EVALUATED)

@@ -68,8 +68,12 @@ CHANGES: dict[str, Callable[[int], Operation]] = {
     "one section many times": one_section_many_times,
     "siblings alike in pairs": alike_in_pairs,
     "a deletion without ids": without_ids,
-    "a deletion of all alike": lambda count: Operation(kind="delete-all", section="resources", xml=b'<nvpair name="role"/>'),
-    "paths that delete": lambda count: a_patch(*(f'<change operation="delete" path="{path(n)}"/>' for n in reversed(range(count)))),
+    "a deletion of all alike": lambda count: Operation(
+        kind="delete-all", section="resources", xml=b'<nvpair name="role"/>'
+    ),
+    "paths that delete": lambda count: a_patch(
+        *(f'<change operation="delete" path="{path(n)}"/>' for n in reversed(range(count)))
+    ),
     "paths that move": lambda count: a_patch(
         *(f'<change operation="move" path="{path(n)}" position="{count - n - 1}"/>' for n in range(count))
     ),

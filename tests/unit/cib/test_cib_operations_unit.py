@@ -42,14 +42,19 @@ def test_stamps_go_with_configuration_changes_only() -> None:
     assert outcome.config_changed
     stamped = ("cib-last-written", "update-origin", "update-client", "update-user")
     assert [document.root.get(name) for name in stamped] == [
-        "now", "n2", "crm", "root",
-    ]  # fmt: skip
+        "now",
+        "n2",
+        "crm",
+        "root",
+    ]
 
 
 def test_a_missing_section_is_made() -> None:
     document = Cib.empty("3.20.1")
-    apply(document, Operation(kind="create", section="resources",
-                              xml=b'<primitive id="a" class="ocf" provider="p" type="t"/>'))  # fmt: skip
+    apply(
+        document,
+        Operation(kind="create", section="resources", xml=b'<primitive id="a" class="ocf" provider="p" type="t"/>'),
+    )
     outcome = apply(document, Operation(kind="create", section="tags", xml=b'<tag id="t"><obj_ref id="a"/></tag>'))
     assert outcome.rc == 0
     assert document.find_id("t") is not None
@@ -160,19 +165,35 @@ def test_a_patch_may_put_another_configuration_in_the_place_of_the_whole(indexed
 @pytest.mark.parametrize(
     ("old", "value", "expected"),
     [
-        ("1", "value++", "2"), ("5", "value+=3", "8"), ("5", "value+=-7", "-2"), ("INFINITY", "value++", "1000000"),
-        ("-INFINITY", "value+=5", "-999995"), (None, "value++", "1"), ("x", "value++", "1"), ("1", "value", "value"),
-        ("1", "value+", "value+"), ("1", "value+=", "value+="), ("1", "values++", "values++"),
+        ("1", "value++", "2"),
+        ("5", "value+=3", "8"),
+        ("5", "value+=-7", "-2"),
+        ("INFINITY", "value++", "1000000"),
+        ("-INFINITY", "value+=5", "-999995"),
+        (None, "value++", "1"),
+        ("x", "value++", "1"),
+        ("1", "value", "value"),
+        ("1", "value+", "value+"),
+        ("1", "value+=", "value+="),
+        ("1", "values++", "values++"),
     ],
-)  # fmt: skip
+)
 def test_a_score_is_expanded_from_its_old_value(old: str | None, value: str, expected: str) -> None:
     assert expand_score(old, "value", value) == expected
 
 
 def test_words_and_large_numbers_are_read_as_scores() -> None:
     assert [score(text) for text in ("INFINITY", "-INFINITY", "red", "7", "-7", "+7", "9999999", "", "x")] == [
-        1_000_000, -1_000_000, -1_000_000, 7, -7, 7, 1_000_000, 0, 0,
-    ]  # fmt: skip
+        1_000_000,
+        -1_000_000,
+        -1_000_000,
+        7,
+        -7,
+        7,
+        1_000_000,
+        0,
+        0,
+    ]
 
 
 def test_a_query_finds_sections_and_xpath_matches() -> None:
@@ -191,15 +212,19 @@ def test_a_query_finds_sections_and_xpath_matches() -> None:
         query(document, xpath="//node[")
 
 
-# ---- access ------------------------------------------------------------------------------------------------------
-
-
 def restricted() -> Cib:
     document = rich()
-    apply(document, Operation(kind="modify", section="crm_config", xml=(
-        b'<cluster_property_set id="cib-bootstrap-options"><nvpair id="o-acl" name="enable-acl" value="true"/>'
-        b"</cluster_property_set>"
-    )))  # fmt: skip
+    apply(
+        document,
+        Operation(
+            kind="modify",
+            section="crm_config",
+            xml=(
+                b'<cluster_property_set id="cib-bootstrap-options"><nvpair id="o-acl" name="enable-acl" value="true"/>'
+                b"</cluster_property_set>"
+            ),
+        ),
+    )
     return document
 
 
@@ -268,15 +293,19 @@ def test_who_may_write_a_value_may_make_its_set(user: str, attributes: str, inne
 def test_nobody_grants_himself_access() -> None:
     document = restricted()
     for operation in (
-        Operation(kind="create", section="acls", user="ann",
-                  xml=b'<acl_role id="all"><acl_permission id="all-1" kind="write" xpath="/cib"/></acl_role>'),
+        Operation(
+            kind="create",
+            section="acls",
+            user="ann",
+            xml=b'<acl_role id="all"><acl_permission id="all-1" kind="write" xpath="/cib"/></acl_role>',
+        ),
         Operation(kind="delete", xpath="//acls", user="ann"),
         Operation(kind="modify", xml=b'<nvpair id="o-acl" value="false"/>', user="ann"),
         Operation(kind="modify", xml=b'<acl_permission id="v-1" kind="write"/>', user="ann"),
         Operation(kind="erase", force=True, user="ann"),
         Operation(kind="bump", user="ann"),
         Operation(kind="create", section="nodes", xml=b'<node id="9" uname="n9"/>', user="bob"),
-    ):  # fmt: skip
+    ):
         outcome = apply(document, operation)
         assert outcome.rc == ExitCode.INSUFFICIENT_PRIV, operation
         assert outcome.reports[0].code == acl.CODE
@@ -285,7 +314,12 @@ def test_nobody_grants_himself_access() -> None:
 def test_delete_all_of_the_status_empties_it_and_ends() -> None:
     """The element itself stays: it must not be found again and again."""
     cib = Cib.empty(feature_set="3.16.1", cluster_name="c")
-    assert apply(cib, Operation(kind="modify", section="status", xml=b'<status><node_state id="1" uname="n1"/></status>')).rc == 0
+    assert (
+        apply(
+            cib, Operation(kind="modify", section="status", xml=b'<status><node_state id="1" uname="n1"/></status>')
+        ).rc
+        == 0
+    )
     outcome = apply(cib, Operation(kind="delete-all", section=None, xml=b"<status/>"))
     assert outcome.rc == 0 and len(cib.status) == 0
 
@@ -320,7 +354,9 @@ def test_a_patch_set_is_in_the_order_of_the_document() -> None:
         '<tags><tag id="t"/></tags></configuration></cib>'
     )
     changes = etree.fromstring(diff(Cib.parse(old.encode()), Cib.parse(new.encode()))).iter("change")
-    assert [(change.get("operation"), str(change.get("path")).removeprefix("/cib/configuration/")) for change in changes] == [
+    assert [
+        (change.get("operation"), str(change.get("path")).removeprefix("/cib/configuration/")) for change in changes
+    ] == [
         ("delete", "nodes/node[@id='2']"),
         ("modify", "/cib"),
         ("modify", "nodes/node[@id='3']/x[@id='x']"),
@@ -333,7 +369,9 @@ def test_a_patch_set_is_in_the_order_of_the_document() -> None:
 
 def tags(name: str, count: int) -> bytes:
     """All of the resource `a`."""
-    return ("<tags>" + "".join(f'<tag id="{name}{n}"><obj_ref id="a"/></tag>' for n in range(count)) + "</tags>").encode()
+    return (
+        "<tags>" + "".join(f'<tag id="{name}{n}"><obj_ref id="a"/></tag>' for n in range(count)) + "</tags>"
+    ).encode()
 
 
 @pytest.mark.parametrize(

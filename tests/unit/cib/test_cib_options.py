@@ -74,9 +74,15 @@ def test_a_value_that_is_not_valid_falls_back_and_is_reported() -> None:
 
 @pytest.mark.parametrize(
     ("name", "text"),
-    [("dc-deadtime", "soon"), ("batch-limit", "x"), ("no-quorum-policy", "maybe"), ("node-health-red", "x"),
-     ("node-action-limit", "-1"), ("symmetric-cluster", "true ")],
-)  # fmt: skip
+    [
+        ("dc-deadtime", "soon"),
+        ("batch-limit", "x"),
+        ("no-quorum-policy", "maybe"),
+        ("node-health-red", "x"),
+        ("node-action-limit", "-1"),
+        ("symmetric-cluster", "true "),
+    ],
+)
 def test_refused_values_name_the_option(name: str, text: str) -> None:
     with pytest.raises(ValueError, match=name):
         CLUSTER[name].parse(text)
@@ -85,9 +91,6 @@ def test_refused_values_name_the_option(name: str, text: str) -> None:
 def test_the_reference_page_is_current() -> None:
     page = Path(__file__).parents[3] / "docs" / "reference" / "options.md"
     assert page.read_text() == reference_page(), "run `python -m quorate.model.options > docs/reference/options.md`"
-
-
-# ---- reports -----------------------------------------------------------------------------------------------------
 
 
 def test_reports_read_well() -> None:
@@ -120,5 +123,7 @@ def test_what_another_set_hides_at_all_times_is_not_complained_of() -> None:
         for name, value in sets.items():
             inside = extra if name == "cib-bootstrap-options" else ""
             pair = f'<nvpair id="{name}-p" name="symmetric-cluster" value="{value}"/>'
-            cib.configuration[0].append(etree.fromstring(f'<cluster_property_set id="{name}">{inside}{pair}</cluster_property_set>'))
+            cib.configuration[0].append(
+                etree.fromstring(f'<cluster_property_set id="{name}">{inside}{pair}</cluster_property_set>')
+            )
         assert len(check_cluster_options(cib.root)) == found

@@ -31,8 +31,11 @@ def test_an_old_document_is_upgraded_once() -> None:
     acls = cib.section("acls")
     assert acls is not None
     assert [(each.tag, each.get("id")) for each in acls] == [
-        ("acl_role", "viewer"), ("acl_target", "ann"), ("acl_role", "auto-bob"), ("acl_target", "bob"),
-    ]  # fmt: skip
+        ("acl_role", "viewer"),
+        ("acl_target", "ann"),
+        ("acl_role", "auto-bob"),
+        ("acl_target", "bob"),
+    ]
     permission = cib.find_id("b1")
     assert permission is not None
     assert dict(permission.attrib) == {"id": "b1", "kind": "write", "object-type": "nvpair", "attribute": "value"}

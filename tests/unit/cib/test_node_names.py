@@ -51,7 +51,13 @@ def test_a_new_name_and_the_outlet_stays_the_same():
     assert dict(devices["ipmi"].hosts) == {"m2": "7", "n20": "8"}
     assert devices["power"].delay_bounds_ms("m2") == (0, 0) and devices["power"].delay_bounds_ms("n1") == (5000, 5000)
     text = cib.serialize().decode()
-    for expected in ('uname="m2"', 'value="3 n1 m2 / n1 m2 n20"', 'node="m2"', 'target="m2"', 'attribute="site" operation="eq" value="n2"'):
+    for expected in (
+        'uname="m2"',
+        'value="3 n1 m2 / n1 m2 n20"',
+        'node="m2"',
+        'target="m2"',
+        'attribute="site" operation="eq" value="n2"',
+    ):
         assert expected in text
     rename_node(cib, "m2", "k2")
     assert {device.id: device for device in read_devices(cib)}["power"].alias("k2") == "n2"

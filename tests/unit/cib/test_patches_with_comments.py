@@ -16,7 +16,9 @@ PARTS = ("<!--x-->", "<!--y-->", '<node id="1"/>', '<node id="2"/>', '<node id="
 
 def document(parts: tuple[str, ...], epoch: int = 1) -> Cib:
     text = "<crm_config/><nodes>" + "".join(parts) + "</nodes><resources/><constraints/>"
-    return Cib.parse(f'<cib admin_epoch="0" epoch="{epoch}" num_updates="0"><configuration>{text}</configuration></cib>'.encode())
+    return Cib.parse(
+        f'<cib admin_epoch="0" epoch="{epoch}" num_updates="0"><configuration>{text}</configuration></cib>'.encode()
+    )
 
 
 @pytest.mark.parametrize("every_place", [False, True])
@@ -39,21 +41,27 @@ def test_a_comment_stays_with_the_element_that_it_stands_before() -> None:
 
 def test_a_comment_stays_at_its_place_though_the_elements_after_it_change_theirs() -> None:
     old, new = document((PARTS[0], PARTS[2], PARTS[3])), document((PARTS[0], PARTS[3], PARTS[2]))
-    told = [(change.get("operation"), change.get("position")) for change in etree.fromstring(diff(old, new)).iter("change")]
+    told = [
+        (change.get("operation"), change.get("position")) for change in etree.fromstring(diff(old, new)).iter("change")
+    ]
     assert told == [("move", "1")]
 
 
 def test_crm_diff_tells_all_that_changed_their_place_and_the_patch_can_be_applied() -> None:
     """As Pacemaker 3.0.0 writes it: both of two elements, and attributes that kept their value."""
-    old = document(('<!--x-->', '<node id="1" type="member" uname="a"/>', '<node id="2"/>'))
-    new = document(('<!--x-->', '<node id="2"/>', '<node id="1" uname="a" type="member"/>'))
+    old = document(("<!--x-->", '<node id="1" type="member" uname="a"/>', '<node id="2"/>'))
+    new = document(("<!--x-->", '<node id="2"/>', '<node id="1" uname="a" type="member"/>'))
     call, out, _ = captured("crm_diff", "-O", old.serialize().decode(), "-N", new.serialize().decode())
     assert cli.execute(call) == 1
     changes = [
-        (change.get("operation"), change.get("path").rpartition("/")[2], change.get("position"),
-         [attribute.get("name") for attribute in change.iter("change-attr")])
+        (
+            change.get("operation"),
+            change.get("path").rpartition("/")[2],
+            change.get("position"),
+            [attribute.get("name") for attribute in change.iter("change-attr")],
+        )
         for change in etree.fromstring(out.getvalue()).iter("change")
-    ]  # fmt: skip
+    ]
     assert changes == [
         ("move", "node[@id='2']", "1", []),
         ("modify", "node[@id='1']", None, ["uname", "type"]),
@@ -67,7 +75,9 @@ def test_crm_diff_gives_the_result_no_version_that_the_changes_do_not_name() -> 
     changes = b"""<diff format="2"><version><source admin_epoch="0" epoch="1" num_updates="0"/>
         <target admin_epoch="0" epoch="2" num_updates="0"/></version>
         <change operation="delete" path="/cib/configuration/nodes/node[@id='1']"/></diff>"""
-    call, out, err = captured("crm_diff", "--cib", "-O", document(PARTS[2:4]).serialize().decode(), "-p", "-", stdin=changes)
+    call, out, err = captured(
+        "crm_diff", "--cib", "-O", document(PARTS[2:4]).serialize().decode(), "-p", "-", stdin=changes
+    )
     assert cli.execute(call) == 0, err.getvalue()
     result = etree.fromstring(out.getvalue())
     assert (result.get("epoch"), len(result.findall(".//node"))) == ("1", 1)
@@ -76,7 +86,13 @@ def test_crm_diff_gives_the_result_no_version_that_the_changes_do_not_name() -> 
 def test_what_is_removed_is_told_in_the_order_of_the_document() -> None:
     changes = etree.fromstring(diff(document(PARTS), document(())))
     told = [(change.get("path").rpartition("/")[2], change.get("position")) for change in changes.iter("change")]
-    assert told == [("comment", "0"), ("comment", "0"), ("node[@id='1']", None), ("node[@id='2']", None), ("node[@id='3']", None)]
+    assert told == [
+        ("comment", "0"),
+        ("comment", "0"),
+        ("node[@id='1']", None),
+        ("node[@id='2']", None),
+        ("node[@id='3']", None),
+    ]
 
 
 def test_who_may_write_may_take_comments_away_with_the_elements_between_them() -> None:
@@ -87,8 +103,11 @@ def test_who_may_write_may_take_comments_away_with_the_elements_between_them() -
     cib = document((PARTS[0], '<node id="1" uname="a"/>', PARTS[1]))
     cib.root.set("validate-with", "pacemaker-3.9")
     cib.configuration.append(etree.fromstring(acls))
-    cib.configuration[0].append(etree.fromstring(
-        '<cluster_property_set id="o"><nvpair id="o1" name="enable-acl" value="true"/></cluster_property_set>'))  # fmt: skip
+    cib.configuration[0].append(
+        etree.fromstring(
+            '<cluster_property_set id="o"><nvpair id="o1" name="enable-acl" value="true"/></cluster_property_set>'
+        )
+    )
     cib.touch()
     outcome = apply(cib, Operation(kind="replace", section="nodes", xml=b"<nodes/>", user="ann"))
     assert outcome.rc == 0, outcome.message
@@ -97,7 +116,8 @@ def test_who_may_write_may_take_comments_away_with_the_elements_between_them() -
 @pytest.mark.parametrize(("option", "code", "epoch"), [((), 0, "7"), (("--cib",), 103, None)])
 def test_crm_diff_looks_at_versions_only_when_told_to(option: tuple[str, ...], code: int, epoch: str | None) -> None:
     changes = diff(document(PARTS[2:4]), document(PARTS[2:5])).decode()
-    call, out, err = captured("crm_diff", "-O", document(PARTS[2:4], epoch=7).serialize().decode(), "-p", "-", *option,
-                              stdin=changes.encode())  # fmt: skip
+    call, out, err = captured(
+        "crm_diff", "-O", document(PARTS[2:4], epoch=7).serialize().decode(), "-p", "-", *option, stdin=changes.encode()
+    )
     assert cli.execute(call) == code, err.getvalue()
     assert epoch is None or etree.fromstring(out.getvalue()).get("epoch") == epoch

@@ -80,7 +80,9 @@ def test_all_others_are_left_to_who_asks(search: str) -> None:
 def test_what_grew_with_the_square_of_the_document_does_not_any_more() -> None:
     """An agent asks this of a running cluster (`rabbitmq-cluster`)."""
     operations = "".join(f'<lrm_resource id="r{n}"><lrm_rsc_op id="o{n}"/></lrm_resource>' for n in range(20_000))
-    cib = Cib.parse(f'<cib><configuration/><status><node_state id="1" crmd="online">{operations}</node_state></status></cib>'.encode())
+    cib = Cib.parse(
+        f'<cib><configuration/><status><node_state id="1" crmd="online">{operations}</node_state></status></cib>'.encode()
+    )
     began = time.process_time()
     assert paths.quick(cib.root, "//node_state[@crmd='online']//nvpair[@name='rmq-cookie']") == []
     assert time.process_time() - began < 1
@@ -97,7 +99,9 @@ def test_a_change_names_what_was_found_by_ids_and_by_what_was_asked() -> None:
     assert apply(cib, change, validate=False).rc == 105  # somebody was faster
 
 
-@pytest.mark.parametrize("search", ["//primitive", "//*[@id]", "//comment()", "//rule | //lrm_resource", "//expression"])
+@pytest.mark.parametrize(
+    "search", ["//primitive", "//*[@id]", "//comment()", "//rule | //lrm_resource", "//expression"]
+)
 def test_deletions_take_away_what_was_found(search: str) -> None:
     ours, theirs = Cib.parse(CIB), Cib.parse(CIB)
     deletions = paths.deletions(paths.chosen("delete-all", found(ours, search)), search)

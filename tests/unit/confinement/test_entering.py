@@ -51,7 +51,9 @@ sys.stdout.buffer.write(msgspec.json.encode((bool(entered), told, problems._note
 
 def enter(folder: Path, case: str = "", *needs: str) -> tuple[bool, str, Unconfined | None]:
     """Whether it has entered, what it logs, and what the doctor finds."""
-    done = subprocess.run([sys.executable, "-P", "-c", PLAYED, folder, case, *needs], stdout=subprocess.PIPE, check=True)
+    done = subprocess.run(
+        [sys.executable, "-P", "-c", PLAYED, folder, case, *needs], stdout=subprocess.PIPE, check=True
+    )
     return msgspec.json.decode(done.stdout, type=tuple[bool, str, Unconfined | None])
 
 
@@ -73,7 +75,9 @@ def test_what_fails_without_the_policy_too_is_no_reason(tmp_path: Path) -> None:
     assert enter(tmp_path, "", f"read:{tmp_path}/closed", f"read:{tmp_path}/missing")[0]
 
 
-@pytest.mark.parametrize(("case", "error"), [("hangs", "has not ended"), ("dies", "has failed"), ("threads", "several threads")])
+@pytest.mark.parametrize(
+    ("case", "error"), [("hangs", "has not ended"), ("dies", "has failed"), ("threads", "several threads")]
+)
 def test_it_stays_outside_when_nothing_can_be_tried(tmp_path: Path, case: str, error: str) -> None:
     has_entered, told, note = enter(tmp_path, case)
     assert not has_entered and error in told and note is not None and note.why == "failed"

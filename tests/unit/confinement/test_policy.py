@@ -19,9 +19,17 @@ SOURCES = TOP / "share/quorate/confinement"
 @pytest.fixture
 def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     for name in ("apparmor_parser", "semodule", "restorecon"):
-        (tmp_path / name).write_text(f'#!/bin/sh\n[ "$1" != --list-modules ] || exec echo quorate\necho "{name} $*" >> {tmp_path}/calls\n')
+        (tmp_path / name).write_text(
+            f'#!/bin/sh\n[ "$1" != --list-modules ] || exec echo quorate\necho "{name} $*" >> {tmp_path}/calls\n'
+        )
         (tmp_path / name).chmod(0o755)
-    for file in ("apparmor.d/abi/3.0", "apparmor.d/abstractions/base", "selinux/config", "selinux/default/policy/policy.33", "calls"):
+    for file in (
+        "apparmor.d/abi/3.0",
+        "apparmor.d/abstractions/base",
+        "selinux/config",
+        "selinux/default/policy/policy.33",
+        "calls",
+    ):
         (tmp_path / file).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / file).touch()
     monkeypatch.setattr(policy, "PROGRAMS", str(tmp_path))
@@ -63,7 +71,9 @@ def test_each_role_has_its_profile_and_its_domain() -> None:
     assert found(r"^\(typepermissive (\w+)", "quorate-permissive.cil") == types
 
 
-def test_a_package_renews_only_a_policy_that_somebody_has_switched_on(machine: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_package_renews_only_a_policy_that_somebody_has_switched_on(
+    machine: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     installed: list[str] = []
     monkeypatch.setattr(command, "OFF_FILE", str(machine / "unconfined"))
     monkeypatch.setattr(command.os, "geteuid", lambda: 0)

@@ -29,23 +29,32 @@ def switched_on(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(confinement, "OFF_FILE", str(tmp_path / "unconfined"))
 
 
-def process(role: str, outside: Unconfined | None = None, *, is_confined: bool = False, began: float = 0) -> ConfinedProcess:
-    return ConfinedProcess(role=role, id=1, began=began, label="", is_confined=is_confined, is_enforced=True, outside=outside)
+def process(
+    role: str, outside: Unconfined | None = None, *, is_confined: bool = False, began: float = 0
+) -> ConfinedProcess:
+    return ConfinedProcess(
+        role=role, id=1, began=began, label="", is_confined=is_confined, is_enforced=True, outside=outside
+    )
 
 
 def test_denials_are_read_from_the_audit_log_and_from_the_journal() -> None:
     assert list(parse_denials([AVC, OF_JOURNAL])) == [
-        Denial("engine", 1700000000.25, "read file authkey (var_t)"), Denial("console", 1700000001.5, "open /srv/a b?"),
-    ]  # fmt: skip
+        Denial("engine", 1700000000.25, "read file authkey (var_t)"),
+        Denial("console", 1700000001.5, "open /srv/a b?"),
+    ]
 
 
 @pytest.mark.parametrize(
     "line",
     [
-        AVC.replace("permissive=0", "permissive=1"), AVC.replace('comm="quorate-engine"', 'comm="quorate-probe"'),
-        AVC.replace("quorate_engine_t", "httpd_t"), OF_JOURNAL.replace("DENIED", "ALLOWED"), AVC[:70], "quorate",
+        AVC.replace("permissive=0", "permissive=1"),
+        AVC.replace('comm="quorate-engine"', 'comm="quorate-probe"'),
+        AVC.replace("quorate_engine_t", "httpd_t"),
+        OF_JOURNAL.replace("DENIED", "ALLOWED"),
+        AVC[:70],
+        "quorate",
     ],
-)  # fmt: skip
+)
 def test_these_are_no_denials_of_a_running_process(line: str) -> None:
     assert list(parse_denials([line])) == []
 
@@ -54,15 +63,27 @@ def test_a_denial_counts_for_a_day_or_until_the_process_is_replaced() -> None:
     now = time.time()
 
     def found(began: float, at: float) -> list[str]:
-        return [each.code for each in judged(SELINUX, [process("engine", is_confined=True, began=began)], [Denial("engine", at, "read")])]
+        return [
+            each.code
+            for each in judged(
+                SELINUX, [process("engine", is_confined=True, began=began)], [Denial("engine", at, "read")]
+            )
+        ]
 
     assert (found(now - 60, now - 5), found(now - 60, now - 90), found(0, now - 25 * 3600)) == (["denied"], [], [])
 
 
 def test_processes_with_one_reason_are_one_piece_of_advice() -> None:
-    running = [process("engine"), process("console", Unconfined("not-loaded")), process("arbiter"), process("etcd", is_confined=True)]
+    running = [
+        process("engine"),
+        process("console", Unconfined("not-loaded")),
+        process("arbiter"),
+        process("etcd", is_confined=True),
+    ]
     problems = tuple(judged(APPARMOR, running, ()))
-    (finding,) = [each for each in examine(facts(machine=MachineFacts(problems=problems))).findings if each.code == "unconfined"]
+    (finding,) = [
+        each for each in examine(facts(machine=MachineFacts(problems=problems))).findings if each.code == "unconfined"
+    ]
     assert finding.severity == Severity.ADVICE
     assert finding.lines == ("quorate confinement on", "quorate reload", "systemctl restart quorate-arbiter")
     assert all("quorate-console" in in_words(finding.what, language) for language in LANGUAGES)
@@ -77,12 +98,37 @@ def test_it_says_when_somebody_has_switched_it_off(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("module", "role", "need", "first"),
     [
-        (APPARMOR, "engine", Need("state", "/data/q"), """echo '@{quorate_state} += "/data/q"' >> /etc/apparmor.d/local/quorate"""),
-        (APPARMOR, "witness", Need("store", "/w"), """echo '@{quorate_witness_store} += "/w"' >> /etc/apparmor.d/local/quorate"""),
-        (APPARMOR, "engine", Need("read", "/a b/*"), """echo '"/a b/\\*" r,' >> /etc/apparmor.d/local/quorate-engine"""),
-        (APPARMOR, "etcd", Need("code", "/s/quorate/model/c.py"), """echo '"/s/{,**}" mr,' >> /etc/apparmor.d/local/quorate-etcd"""),
+        (
+            APPARMOR,
+            "engine",
+            Need("state", "/data/q"),
+            """echo '@{quorate_state} += "/data/q"' >> /etc/apparmor.d/local/quorate""",
+        ),
+        (
+            APPARMOR,
+            "witness",
+            Need("store", "/w"),
+            """echo '@{quorate_witness_store} += "/w"' >> /etc/apparmor.d/local/quorate""",
+        ),
+        (
+            APPARMOR,
+            "engine",
+            Need("read", "/a b/*"),
+            """echo '"/a b/\\*" r,' >> /etc/apparmor.d/local/quorate-engine""",
+        ),
+        (
+            APPARMOR,
+            "etcd",
+            Need("code", "/s/quorate/model/c.py"),
+            """echo '"/s/{,**}" mr,' >> /etc/apparmor.d/local/quorate-etcd""",
+        ),
         (SELINUX, "engine", Need("run", "/run/quorate"), "restorecon -R /run/quorate"),
-        (SELINUX, "engine", Need("state", "/var/lib/quorate-b"), "semanage fcontext -a -e /var/lib/quorate /var/lib/quorate-b"),
+        (
+            SELINUX,
+            "engine",
+            Need("state", "/var/lib/quorate-b"),
+            "semanage fcontext -a -e /var/lib/quorate /var/lib/quorate-b",
+        ),
         (SELINUX, "console", Need("log", "/data/q.log"), "semanage fcontext -a -t var_log_t '/data/q\\.log'"),
     ],
 )
@@ -95,7 +141,13 @@ def test_only_the_processes_of_this_machine_that_face_a_network_count(tmp_path: 
     def put(number: int, name: str, label: str, words: str = "", *, began: int = 5, inner: str = "") -> None:
         (tmp_path / f"proc/{number}/attr").mkdir(parents=True)
         stat = f"{number} ({name}) S{' 0' * 18} {began} 0"
-        files = {"comm": name, "cmdline": words, "attr/current": label, "stat": stat, "status": f"NSpid:\t{number}{inner}"}
+        files = {
+            "comm": name,
+            "cmdline": words,
+            "attr/current": label,
+            "stat": stat,
+            "status": f"NSpid:\t{number}{inner}",
+        }
         for file, text in files.items():
             (tmp_path / f"proc/{number}/{file}").write_text(text)
 

@@ -57,5 +57,7 @@ asyncio.run(main())
 def test_it_runs_only_the_configured_agents_and_its_end_confirms_nothing(tmp_path: Path) -> None:
     (tmp_path / "fence_parent").write_text(f"#!/bin/sh\necho $PPID > {tmp_path}/parent\n")
     (tmp_path / "fence_parent").chmod(0o755)
-    done = subprocess.run([sys.executable, "-P", "-c", PLAYED, tmp_path], input=SETTINGS, capture_output=True, text=True, check=False)
+    done = subprocess.run(
+        [sys.executable, "-P", "-c", PLAYED, tmp_path], input=SETTINGS, capture_output=True, text=True, check=False
+    )
     assert (done.returncode, done.stderr) == (0, "")

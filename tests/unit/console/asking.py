@@ -31,14 +31,24 @@ def scope_of(method: str, path: str, headers: Mapping[str, str], scheme: str = "
     path, _, query = path.partition("?")
     given = {"host": "n1:7480", **{name.lower(): value for name, value in headers.items()}}
     return {
-        "type": "http", "asgi": {"version": "3.0", "spec_version": "2.3"}, "http_version": "1.1", "method": method, "scheme": scheme,
-        "path": path, "raw_path": path.encode(), "query_string": query.encode(), "root_path": "",
+        "type": "http",
+        "asgi": {"version": "3.0", "spec_version": "2.3"},
+        "http_version": "1.1",
+        "method": method,
+        "scheme": scheme,
+        "path": path,
+        "raw_path": path.encode(),
+        "query_string": query.encode(),
+        "root_path": "",
         "headers": [(name.encode(), value.encode()) for name, value in given.items()],
-        "client": ("10.0.0.9", 50_000), "server": ("10.0.0.1", 7480),
-    }  # fmt: skip
+        "client": ("10.0.0.9", 50_000),
+        "server": ("10.0.0.1", 7480),
+    }
 
 
-async def asked(app: ASGIApp, method: str, path: str, *, headers: Mapping[str, str] | None = None, body: bytes = b"") -> Answer:
+async def asked(
+    app: ASGIApp, method: str, path: str, *, headers: Mapping[str, str] | None = None, body: bytes = b""
+) -> Answer:
     """The whole answer. `body` has its length announced unless `headers` say something else."""
     head: Message = {}
     pieces: list[bytes] = []

@@ -98,7 +98,12 @@ def demo_cib(states: str, *, pg: str = "", options: str = "") -> bytes:
         '<rsc_location id="prefer" rsc="web" node="db1" score="100"/>'
         '<rsc_location id="never" rsc="report" node="db2" score="-INFINITY"/>'
     )
-    header = {"crm_feature_set": "3.20.1"} | build.VALIDATED | build.QUORATE | {"epoch": "7", "cib-last-written": calendar(CHANGED_AT)}
+    header = (
+        {"crm_feature_set": "3.20.1"}
+        | build.VALIDATED
+        | build.QUORATE
+        | {"epoch": "7", "cib-last-written": calendar(CHANGED_AT)}
+    )
     nodes = '<node id="1" uname="db1"/><node id="2" uname="db2"/>'
     options = pair("stonith-enabled", "true") + options
     return build.cib_xml(resources, constraints, options=options, nodes=nodes, status=states, header=header).encode()
@@ -114,10 +119,18 @@ ON_DB2 = history("pg", *STARTED) + history("ping", *STARTED)
 
 def nodes(*up: str) -> tuple[protocol.NodeFacts, ...]:
     return tuple(
-        protocol.NodeFacts(id=number, name=name, in_view=name in up, manager=name in up, synced=name in up, boot_id="b",
-                           feature_set="3.20.1", votes=1)
+        protocol.NodeFacts(
+            id=number,
+            name=name,
+            in_view=name in up,
+            manager=name in up,
+            synced=name in up,
+            boot_id="b",
+            feature_set="3.20.1",
+            votes=1,
+        )
         for number, name in ((1, "db1"), (2, "db2"))
-    )  # fmt: skip
+    )
 
 
 def links(lan: bool, cable: bool) -> tuple[protocol.LinkState, ...]:
@@ -133,32 +146,66 @@ def arbiter(last: str) -> protocol.ArbiterState:
 
 def fence(state: str) -> protocol.FenceRecord:
     return protocol.FenceRecord(
-        id="f1", target="db2", action="reboot", origin="db1", client="controller", executor="db1", device="fence-db2", state=state,
-        reason="", cause="db2 is lost", began_at=FENCED_AT, ended_at=0 if state == "pending" else FENCED_AT + 5,
-    )  # fmt: skip
+        id="f1",
+        target="db2",
+        action="reboot",
+        origin="db1",
+        client="controller",
+        executor="db1",
+        device="fence-db2",
+        state=state,
+        reason="",
+        cause="db2 is lost",
+        began_at=FENCED_AT,
+        ended_at=0 if state == "pending" else FENCED_AT + 5,
+    )
 
 
 HEALTHY = protocol.StatusReply(
-    serial=1, cluster="shop", node="db1", node_id=1, engine="heartbeat", version="0.1.0", dc="db1", quorate=True, votes=3, expected_votes=3,
-    rights=("keep", "fence", "write", "take-over"), view=(4, 1, 0), nodes=nodes("db1", "db2"), links=links(True, True),
-    controller_state="S_IDLE", configuration_synced=True, arbiters=(arbiter("granted"),),
+    serial=1,
+    cluster="shop",
+    node="db1",
+    node_id=1,
+    engine="heartbeat",
+    version="0.1.0",
+    dc="db1",
+    quorate=True,
+    votes=3,
+    expected_votes=3,
+    rights=("keep", "fence", "write", "take-over"),
+    view=(4, 1, 0),
+    nodes=nodes("db1", "db2"),
+    links=links(True, True),
+    controller_state="S_IDLE",
+    configuration_synced=True,
+    arbiters=(arbiter("granted"),),
     cib=demo_cib(
         state(1, ON_DB1, pair("pgsql-status", "PRI") + pair("api-token", "hidden-value"))
         + state(2, ON_DB2, pair("pgsql-status", "HS"))
     ),
-)  # fmt: skip
+)
 # db2 does not answer, its fencing is under way, and `site` has failed twice on the node that is left
 NODE_LOST = msgspec.structs.replace(
-    HEALTHY, votes=2, view=(5, 1, 0), nodes=nodes("db1"), links=links(False, False), fences=(fence("pending"),),
-    rights=("keep", "fence", "write"), banners=("db2 IS LOST",), controller_state="S_TRANSITION_ENGINE",
+    HEALTHY,
+    votes=2,
+    view=(5, 1, 0),
+    nodes=nodes("db1"),
+    links=links(False, False),
+    fences=(fence("pending"),),
+    rights=("keep", "fence", "write"),
+    banners=("db2 IS LOST",),
+    controller_state="S_TRANSITION_ENGINE",
     waiting=(protocol.Waiting(code="fencing", text="db2 IS LOST"),),
     cib=demo_cib(state(1, SITE_FAILED, pair("fail-count-site#monitor_10000", "2")) + state(2, ON_DB2, is_up=False)),
-)  # fmt: skip
+)
 # `crm resource stop pg-clone`: two instances without a node
 STOPPED = msgspec.structs.replace(
-    HEALTHY, links=links(True, False),
-    cib=demo_cib(state(1, DATABASE_OFF) + state(2, history("pg", ("stop", 0)) + history("ping", *STARTED)), pg="Stopped"),
-)  # fmt: skip
+    HEALTHY,
+    links=links(True, False),
+    cib=demo_cib(
+        state(1, DATABASE_OFF) + state(2, history("pg", ("stop", 0)) + history("ping", *STARTED)), pg="Stopped"
+    ),
+)
 
 
 DRBD = b"""[{"name": "data", "node-id": 0, "role": "Primary", "suspended": false,

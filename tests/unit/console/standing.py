@@ -51,7 +51,9 @@ class Standing:
                 length = int.from_bytes(await reader.readexactly(4), "big")
                 request = protocol.decode_request(await reader.readexactly(length))
                 self.asked.append(request)
-                asked = ev.Asked(client=number, uid=NOBODY, user=request.user or str(NOBODY), groups=request.groups, request=request)
+                asked = ev.Asked(
+                    client=number, uid=NOBODY, user=request.user or str(NOBODY), groups=request.groups, request=request
+                )
                 self.nodes.give("n1", asked)
                 self.nodes.run()
                 self.flush()
@@ -70,24 +72,49 @@ class Standing:
         for writer in self._writers.values():
             writer.close()
 
-    # ---- what happens -----------------------------------------------------------------------------------------------
-
     def change(self, xml: bytes, section: str) -> None:
         request = protocol.CibChange(
-            serial=1, request=f"{section}-{self._told}", kind="modify", section=section, xml=xml, allow_create=True, forced=True
+            serial=1,
+            request=f"{section}-{self._told}",
+            kind="modify",
+            section=section,
+            xml=xml,
+            allow_create=True,
+            forced=True,
         )
         reply = self.nodes.ask("n1", request, client=99)
         assert reply.rc == 0, reply.message
 
     def ran(
-        self, resource: str, node: str, operation: str = "start", rc: int = 0, at: int = BEGAN, reason: str = "", interval_ms: int = 0
-    ) -> None:  # fmt: skip
+        self,
+        resource: str,
+        node: str,
+        operation: str = "start",
+        rc: int = 0,
+        at: int = BEGAN,
+        reason: str = "",
+        interval_ms: int = 0,
+    ) -> None:
         """The cluster has run an operation there."""
         result = entries.ActionResult(
-            key="1:1:0:u", node=node, executor=node, resource=resource, agent_class="ocf", provider="pacemaker", agent="Dummy",
-            operation=operation, interval_ms=interval_ms, rc=rc, status=0, call_id=at % 1000 + 1, reason=reason, started_at=at,
-            changed_at=at, execution_ms=700, digest=operation_digest({"passwd": "s3cret"} if resource == "web" else {}),
-        )  # fmt: skip
+            key="1:1:0:u",
+            node=node,
+            executor=node,
+            resource=resource,
+            agent_class="ocf",
+            provider="pacemaker",
+            agent="Dummy",
+            operation=operation,
+            interval_ms=interval_ms,
+            rc=rc,
+            status=0,
+            call_id=at % 1000 + 1,
+            reason=reason,
+            started_at=at,
+            changed_at=at,
+            execution_ms=700,
+            digest=operation_digest({"passwd": "s3cret"} if resource == "web" else {}),
+        )
         for each in self.nodes.managers.values():
             assert status.record_result(each.state.cib, result)
             each.state.cib.root.set("num_updates", str(int(each.state.cib.root.get("num_updates", "0")) + 1))

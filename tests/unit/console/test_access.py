@@ -146,7 +146,9 @@ def test_leaving_ends_the_session_for_its_copies_too(house: House) -> None:
     assert house.look(cookie).status == 401
     kept = house.directory / LEFT
     assert session.id in RevokedSessions(house.now, kept), "also after a restart"
-    assert session.id not in RevokedSessions(session.ends_at, kept) and kept.read_bytes() == b"", "what has ended is forgotten"
+    assert session.id not in RevokedSessions(session.ends_at, kept) and kept.read_bytes() == b"", (
+        "what has ended is forgotten"
+    )
 
 
 def test_a_file_that_cannot_be_written_is_told_and_the_session_ends(tmp_path: Path) -> None:

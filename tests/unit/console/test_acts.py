@@ -85,7 +85,10 @@ def test_an_act_is_refused_when_its_effects_have_become_others(tmp_path: Path) -
 
     async def work(found: LiveCluster) -> None:
         effects = await post(found, "/resources/web/move?dry_run=1", {"node": "n2"})
-        standing.change(b'<constraints><rsc_colocation id="l" rsc="db" with-rsc="web" score="INFINITY"/></constraints>', "constraints")
+        standing.change(
+            b'<constraints><rsc_colocation id="l" rsc="db" with-rsc="web" score="INFINITY"/></constraints>',
+            "constraints",
+        )
         refused = await post(found, "/resources/web/move", {"node": "n2"}, if_match=effects.headers["etag"])
         assert refused.status == 412 and refused.json["code"] == "old" and constraints(standing) == ["l"]
 
@@ -96,7 +99,10 @@ def test_what_happens_beside_an_act_does_not_refuse_it(tmp_path: Path, monkeypat
     """Also when the configuration changes while the act is on its way."""
     standing = cluster(2)
     patch = Submitter.patch
-    beside = [b'<rsc_location id="m" rsc="db" node="n1" score="5"/>', b'<rsc_location id="l" rsc="db" node="n2" score="9"/>']
+    beside = [
+        b'<rsc_location id="m" rsc="db" node="n1" score="5"/>',
+        b'<rsc_location id="l" rsc="db" node="n2" score="9"/>',
+    ]
 
     async def overtaken(doing: Submitter, *given: Any) -> None:
         if beside:
@@ -106,9 +112,13 @@ def test_what_happens_beside_an_act_does_not_refuse_it(tmp_path: Path, monkeypat
     async def work(found: LiveCluster) -> None:
         effects = await post(found, "/resources/web/move?dry_run=1", {"node": "n2"})
         standing.ran("db", "n1", "monitor", rc=7, interval_ms=10_000)
-        standing.change(b'<constraints><rsc_location id="k" rsc="db" node="n2" score="5"/></constraints>', "constraints")
+        standing.change(
+            b'<constraints><rsc_location id="k" rsc="db" node="n2" score="5"/></constraints>', "constraints"
+        )
         monkeypatch.setattr(Submitter, "patch", overtaken)
-        done = await post(found, "/resources/web/move", {"node": "n2"}, if_match=effects.headers["etag"], idempotency_key="k")
+        done = await post(
+            found, "/resources/web/move", {"node": "n2"}, if_match=effects.headers["etag"], idempotency_key="k"
+        )
         assert done.status == 200 and constraints(standing) == ["k", "l", "m", "cli-prefer-web"], done.text
         async with live(standing, tmp_path / "again") as restarted:
             assert (await post(restarted, "/resources/web/move", {"node": "n2"}, idempotency_key="k")).status == 200
@@ -125,10 +135,16 @@ def test_one_key_is_one_act(tmp_path: Path) -> None:
 
     async def work(found: LiveCluster) -> None:
         both = await asyncio.gather(*(post(found, "/nodes/n2/standby", idempotency_key="k") for _ in range(3)))
-        assert {answer.status for answer in both} == {200} and len({answer.json["request"] for answer in both}) == 1 and changes() == 1
+        assert (
+            {answer.status for answer in both} == {200}
+            and len({answer.json["request"] for answer in both}) == 1
+            and changes() == 1
+        )
         other = await post(found, "/nodes/n2/standby", {"on": False}, idempotency_key="k")
         assert other.status == 422 and other.json["code"] == "key-used" and changes() == 1
-        async with live(standing, tmp_path / "again") as restarted:  # what it had in memory is gone, and the manager knows
+        async with live(
+            standing, tmp_path / "again"
+        ) as restarted:  # what it had in memory is gone, and the manager knows
             assert (await post(restarted, "/nodes/n2/standby", idempotency_key="k")).status == 200 and changes() == 1
 
     (tmp_path / "again").mkdir()
@@ -140,11 +156,23 @@ def test_one_key_is_one_act(tmp_path: Path) -> None:
     [
         ("/nodes/n2/standby", None, "//node[@uname='n2']//nvpair[@name='standby' and @value='on']"),
         ("/nodes/n2/maintenance", None, "//node[@uname='n2']//nvpair[@name='maintenance' and @value='true']"),
-        ("/resources/web/maintenance", {"on": True}, "//primitive[@id='web']//nvpair[@name='maintenance' and @value='true']"),
+        (
+            "/resources/web/maintenance",
+            {"on": True},
+            "//primitive[@id='web']//nvpair[@name='maintenance' and @value='true']",
+        ),
         ("/maintenance", None, "//crm_config//nvpair[@name='maintenance-mode' and @value='true']"),
-        ("/resources/web/run", {"on": False}, "//primitive[@id='web']//nvpair[@name='target-role' and @value='Stopped']"),
+        (
+            "/resources/web/run",
+            {"on": False},
+            "//primitive[@id='web']//nvpair[@name='target-role' and @value='Stopped']",
+        ),
         ("/resources/web/move", {}, "//rsc_location[@id='cli-ban-web-on-n1' and @node='n1' and @score='-INFINITY']"),
-        ("/resources/web/move", {"node": "n2", "minutes": 5}, "//rsc_location[@id='cli-prefer-web']/rule/date_expression[@end]"),
+        (
+            "/resources/web/move",
+            {"node": "n2", "minutes": 5},
+            "//rsc_location[@id='cli-prefer-web']/rule/date_expression[@end]",
+        ),
     ],
 )
 def test_each_act_does_what_its_command_does(tmp_path: Path, path: str, body: Any, expected: str) -> None:
@@ -157,12 +185,21 @@ def test_each_act_does_what_its_command_does(tmp_path: Path, path: str, body: An
 @pytest.mark.parametrize(
     "path, body",
     [
-        ("/nodes/n2/standby", {}), ("/nodes/n2/maintenance", {}), ("/resources/web/maintenance", {}), ("/maintenance", {}),
-        ("/resources/web/run", {"on": False}), ("/resources/web/move", {}), ("/resources/web/move", {"node": "n2"}),
-        ("/resources/web/move", {"node": "n2", "minutes": 60}), ("/resources/web/move", {"minutes": 60}), ("/cleanup", {}),
+        ("/nodes/n2/standby", {}),
+        ("/nodes/n2/maintenance", {}),
+        ("/resources/web/maintenance", {}),
+        ("/maintenance", {}),
+        ("/resources/web/run", {"on": False}),
+        ("/resources/web/move", {}),
+        ("/resources/web/move", {"node": "n2"}),
+        ("/resources/web/move", {"node": "n2", "minutes": 60}),
+        ("/resources/web/move", {"minutes": 60}),
+        ("/cleanup", {}),
     ],
-)  # fmt: skip
-def test_who_thinks_for_a_minute_can_still_do_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, path: str, body: Any) -> None:
+)
+def test_who_thinks_for_a_minute_can_still_do_it(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, path: str, body: Any
+) -> None:
     standing = cluster(2)
     standing.ran("db", "n1", "monitor", rc=1)
 
@@ -242,10 +279,22 @@ def test_a_fencing_whose_answer_was_lost_is_known_by_its_key(tmp_path: Path) -> 
     standing = cluster(2)
     id = digest((OPERATOR.user, OPERATOR.incident, "k"))
     asked = entries.FenceRequest(
-        id=id, target="n2", boot_id="b-n2", action="off", origin="n1", client="console", executor="n1", devices=("d",), timeout_ms=1000,
-        delay_ms=0, cause="asked for by root", at=1,
-    )  # fmt: skip
-    result = entries.FenceResult(id=id, target="n2", boot_id="b-n2", action="off", executor="n1", device="d", confirmed=True, at=2)
+        id=id,
+        target="n2",
+        boot_id="b-n2",
+        action="off",
+        origin="n1",
+        client="console",
+        executor="n1",
+        devices=("d",),
+        timeout_ms=1000,
+        delay_ms=0,
+        cause="asked for by root",
+        at=1,
+    )
+    result = entries.FenceResult(
+        id=id, target="n2", boot_id="b-n2", action="off", executor="n1", device="d", confirmed=True, at=2
+    )
     standing.nodes.managers["n1"].state.fences[id] = FenceState(request=asked, result=result)
     body = {"action": "off", "confirm": "n2"}
 
@@ -278,7 +327,9 @@ def test_a_question_is_answered_once(tmp_path: Path, monkeypatch: pytest.MonkeyP
         assert incident.id == "n3-b-n3" and incident.ended_at is not None
         assert incident.text.text == "n3 was lost, and the link of n3-b-n3 allowed the takeover of its services"
         marks = (await found.incident(ROOT, incident.id)).marks
-        assert [mark.kind for mark in marks][:3] == ["lost", "decision", "decision"] and all(mark.at >= BEGAN for mark in marks)
+        assert [mark.kind for mark in marks][:3] == ["lost", "decision", "decision"] and all(
+            mark.at >= BEGAN for mark in marks
+        )
 
     run(standing, tmp_path, work)
 
@@ -288,7 +339,9 @@ def device(*nodes: str) -> bytes:
     return f'<resources><primitive id="d" class="stonith" type="fence_apc">{listed}</primitive></resources>'.encode()
 
 
-def test_what_a_node_serves_is_away_when_it_is_switched_off_and_starts_when_a_lost_one_is_declared_off(tmp_path: Path) -> None:
+def test_what_a_node_serves_is_away_when_it_is_switched_off_and_starts_when_a_lost_one_is_declared_off(
+    tmp_path: Path,
+) -> None:
     standing = cluster(3)
     standing.nodes.views((1, 2), (3,))
     standing.flush()
@@ -324,10 +377,17 @@ BANS = b"""<constraints><rsc_location id="b2" rsc="web" node="n2" score="-INFINI
         ("off", ((BANS, "constraints"),), (), "web stops, and no node starts it again"),
         ("reboot", (), (), "db and web are away for about 1.7 s"),
         ("reboot", (), (3,), "web and db stop until n1 is back"),
-        ("reboot", ((device("n2"), "resources"), (FENCED, "crm_config")), (), "No service is started, stopped or moved"),
+        (
+            "reboot",
+            ((device("n2"), "resources"), (FENCED, "crm_config")),
+            (),
+            "No service is started, stopped or moved",
+        ),
     ],
 )
-def test_effects_of_a_forced_reboot(tmp_path: Path, action: str, changes: Any, lost: tuple[int, ...], said: str) -> None:
+def test_effects_of_a_forced_reboot(
+    tmp_path: Path, action: str, changes: Any, lost: tuple[int, ...], said: str
+) -> None:
     """The node that is left has no quorum; one that boots takes its services back; and what no device can do is said before."""
     standing = cluster(3)
     for xml, section in ((device("n1", "n2", "n3"), "resources"), *changes):
@@ -335,10 +395,14 @@ def test_effects_of_a_forced_reboot(tmp_path: Path, action: str, changes: Any, l
         standing.change(xml, section)
     if lost:
         standing.nodes.views((1, 2), lost)
-    told = run(standing, tmp_path, lambda found: post(found, "/nodes/n1/fence?dry_run=true", {"confirm": "", "action": action})).json
+    told = run(
+        standing, tmp_path, lambda found: post(found, "/nodes/n1/fence?dry_run=true", {"confirm": "", "action": action})
+    ).json
     assert told["text"]["text"] == said
     problems = [each["text"] for each in told["findings"]]
-    assert [text.startswith("No device can switch n1 off, so this would fail") for text in problems] == [True] * (len(changes) == 2)
+    assert [text.startswith("No device can switch n1 off, so this would fail") for text in problems] == [True] * (
+        len(changes) == 2
+    )
 
 
 def test_what_cannot_be_taken_back_wants_the_name_typed(tmp_path: Path) -> None:
@@ -409,7 +473,9 @@ def test_a_configuration_is_staged_and_then_applied(tmp_path: Path) -> None:
         wanted = given.replace(b'<primitive id="db"', mail + b'<primitive id="db"')
         assert (await post(found, "/changes", wanted, OPERATOR)).status == 403
         change = await post(found, "/changes", wanted, ROOT)
-        assert change.status == 201 and [each["text"] for each in change.json["effects"]["actions"]] == ["Start mail (n2)"]
+        assert change.status == 201 and [each["text"] for each in change.json["effects"]["actions"]] == [
+            "Start mail (n2)"
+        ]
         path = change.headers["location"].removeprefix("/api/v1")
         assert not (await asked(app(found), "GET", f"/api/v1{path}")).json["is_stale"]
         assert (await asked(app(found), "GET", f"/api/v1{path}/effects")).headers["etag"] == change.headers["etag"]
@@ -426,7 +492,10 @@ def test_secrets_within_texts_stay_what_they_are_and_are_shown_to_nobody(tmp_pat
     standing = cluster(2)
     standing.flush()
     pairs = b'<nvpair id="db-o" name="options" value="user=x,password=hunter2"/><nvpair id="db-c" name="run" value="x --token hunter3"/>'
-    db = b'<primitive id="db"><!-- password=hunter4 --><instance_attributes id="db-i">%s</instance_attributes></primitive>' % pairs
+    db = (
+        b'<primitive id="db"><!-- password=hunter4 --><instance_attributes id="db-i">%s</instance_attributes></primitive>'
+        % pairs
+    )
     standing.change(b"<resources>%s</resources>" % db, "resources")
 
     async def work(found: LiveCluster) -> None:
@@ -441,7 +510,9 @@ def test_secrets_within_texts_stay_what_they_are_and_are_shown_to_nobody(tmp_pat
         elsewhere = elsewhere.replace(b"password=******", b"note=******")
         change = await post(found, "/changes", elsewhere, ROOT)
         assert "note=" in change.text and "s3cret" not in change.text and "hunter" not in change.text
-        change = await post(found, "/changes", given.replace(b'"passwd" value="******"', b'"passwd" value="hunter5"'), ROOT)
+        change = await post(
+            found, "/changes", given.replace(b'"passwd" value="******"', b'"passwd" value="hunter5"'), ROOT
+        )
         assert '+     params passwd="******"' in change.json["effects"]["difference"] and "hunter" not in change.text
 
     run(standing, tmp_path, work)
@@ -450,9 +521,16 @@ def test_secrets_within_texts_stay_what_they_are_and_are_shown_to_nobody(tmp_pat
 def test_who_sees_a_part_acts_on_it_and_hears_nothing_of_the_rest(tmp_path: Path) -> None:
     standing = cluster(2)
     standing.flush()
-    permissions = (b'kind="write" xpath="//constraints"', b'kind="write" xpath="//nodes"', b'kind="read" reference="web"')
+    permissions = (
+        b'kind="write" xpath="//constraints"',
+        b'kind="write" xpath="//nodes"',
+        b'kind="read" reference="web"',
+    )
     role = b"".join(b'<acl_permission id="p%d" %s/>' % each for each in enumerate(permissions))
-    standing.change(b'<acls><acl_role id="part">%s</acl_role><acl_target id="anna"><role id="part"/></acl_target></acls>' % role, "acls")
+    standing.change(
+        b'<acls><acl_role id="part">%s</acl_role><acl_target id="anna"><role id="part"/></acl_target></acls>' % role,
+        "acls",
+    )
 
     async def work(found: LiveCluster) -> None:
         anna = Visitor("anna", "configure")
@@ -460,9 +538,13 @@ def test_who_sees_a_part_acts_on_it_and_hears_nothing_of_the_rest(tmp_path: Path
         assert (await post(found, "/changes", given, anna)).json["code"] == "exists"
         near = b'<constraints><rsc_location id="near" rsc="web" node="n2" score="5"/></constraints>'
         staged = await post(found, "/changes", given.replace(b"<constraints/>", near), anna)
-        assert staged.status == 201 and staged.json["effects"]["difference"] == ["+ location near web 5: n2"], staged.text
+        assert staged.status == 201 and staged.json["effects"]["difference"] == ["+ location near web 5: n2"], (
+            staged.text
+        )
         shown = await post(found, "/nodes/n1/standby?dry_run=true", who=anna)
-        assert [each["text"] for each in shown.json["actions"]] == ["Move web (n1 -> n2)"] and [*shown.json["stopped_s"]] == ["web"]
+        assert [each["text"] for each in shown.json["actions"]] == ["Move web (n1 -> n2)"] and [
+            *shown.json["stopped_s"]
+        ] == ["web"]
         assert [each["code"] for each in shown.json["findings"]] == ["effects.unseen"]
         standing.ran("db", "n2")
         shown = await post(found, "/nodes/n2/standby?dry_run=true", who=anna)  # db moves, and he may not see it
@@ -478,7 +560,10 @@ def test_without_access_lists_too_it_is_known_who_did_it(tmp_path: Path) -> None
     standing.flush()
     off = b'<cluster_property_set id="o"><nvpair id="e" name="enable-acl" value="false"/></cluster_property_set>'
     standing.change(b"<crm_config>%s</crm_config>" % off, "crm_config")
-    assert run(standing, tmp_path, lambda found: post(found, "/nodes/n2/standby", who=Visitor("anna", "operate"))).status == 200
+    assert (
+        run(standing, tmp_path, lambda found: post(found, "/nodes/n2/standby", who=Visitor("anna", "operate"))).status
+        == 200
+    )
     assert cib_of(standing).root.get("update-user") == "anna"
 
 
@@ -488,12 +573,19 @@ def test_an_overtaken_change_is_not_committed(tmp_path: Path) -> None:
     async def work(found: LiveCluster) -> None:
         given = (await found.configuration(ROOT)).replace(b'id="db" class', b'id="db" description="x" class')
         change = await found.stage(ROOT, given)
-        standing.change(b'<constraints><rsc_location id="l" rsc="db" node="n2" score="5"/></constraints>', "constraints")
+        standing.change(
+            b'<constraints><rsc_location id="l" rsc="db" node="n2" score="5"/></constraints>', "constraints"
+        )
         assert (await found.change(ROOT, change.id)).is_stale
         refused = await post(found, f"/changes/{change.id}/commit", who=ROOT)
         assert refused.status == 412 and refused.json["rc"] == 103
         assert (await asked(app(found), "DELETE", f"/api/v1/changes/{change.id}")).status == 204
-        for given in (b"no xml", b"<a/>", b"<cib/>", b'<configuration><resources><primitive id="x"/></resources></configuration>'):
+        for given in (
+            b"no xml",
+            b"<a/>",
+            b"<cib/>",
+            b'<configuration><resources><primitive id="x"/></resources></configuration>',
+        ):
             answer = await post(found, "/changes", given, ROOT)
             assert answer.status == 422 and "--only" not in answer.text, answer.text
 

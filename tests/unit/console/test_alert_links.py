@@ -34,17 +34,22 @@ TOKEN = answers.sign(answers.SignedAnswer("demo", "n2", "boot", "now", "anna", A
 
 
 def incident(name: str, node: str, began: int, ended: int | None, *resources: str) -> Incident:
-    return Incident(id=name, text=Text(text=f"{node} <b>"), began_at=began, ended_at=ended, nodes=(node,), resources=resources)
+    return Incident(
+        id=name, text=Text(text=f"{node} <b>"), began_at=began, ended_at=ended, nodes=(node,), resources=resources
+    )
 
 
 class House:
     """`known`: what the cluster remembers."""
 
     known: tuple[Incident, ...] = (
-        incident("n2-later", "n2", AT + 5000, None), incident("web-n2", "n2", AT + 100, None, "web"),
-        incident("n3-now", "n3", AT, None), incident("n2-now", "n2", AT - 5, AT + 60),
-        incident("n2-old", "n2", AT - 90_000, AT - 80_000), incident("web-n1", "n1", AT - 9, None, "web"),
-    )  # fmt: skip
+        incident("n2-later", "n2", AT + 5000, None),
+        incident("web-n2", "n2", AT + 100, None, "web"),
+        incident("n3-now", "n3", AT, None),
+        incident("n2-now", "n2", AT - 5, AT + 60),
+        incident("n2-old", "n2", AT - 90_000, AT - 80_000),
+        incident("web-n1", "n1", AT - 9, None, "web"),
+    )
 
     def __init__(self, directory: Path) -> None:
         self.now = AT + 10
@@ -53,8 +58,13 @@ class House:
         self.book = self.courier.where.console / BOOK
         self.entry = Entry(self.courier.ask, "n1", is_plain=False)
         self.links = Links("demo", directory / "authkey", book=self.book)
-        routes = [*alert_links.routes(self.entry, cast(Cluster, self), directory / "m.sock"), Route("/incidents/{name}", self.page)]
-        self.app = Guard(Starlette(routes=routes, exception_handlers={Refused: self.refused}), self.entry, {"n1"}, lambda: 0)
+        routes = [
+            *alert_links.routes(self.entry, cast(Cluster, self), directory / "m.sock"),
+            Route("/incidents/{name}", self.page),
+        ]
+        self.app = Guard(
+            Starlette(routes=routes, exception_handlers={Refused: self.refused}), self.entry, {"n1"}, lambda: 0
+        )
 
     async def incidents(self) -> tuple[Incident, ...]:
         return self.known
@@ -82,7 +92,9 @@ def house(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> House:
 
 def test_the_link_opens_the_incident_that_went_on_then(house: House) -> None:
     answer = house.get(house.link(node="n2", desc="lost"))
-    assert answer.status == 200 and 'content="0; url=/incidents/n2-now"' in answer.text and "n2 &lt;b&gt;" in answer.text
+    assert (
+        answer.status == 200 and 'content="0; url=/incidents/n2-now"' in answer.text and "n2 &lt;b&gt;" in answer.text
+    )
     cookie = answer.headers["set-cookie"]
     assert cookie.startswith("__Host-quorate-n1-duty=") and f"Max-Age={DAY - 10};" in cookie
     assert house.get("/incidents/n2-now", cookie=cookie.partition(";")[0]).text == "'' read n2-now"
@@ -94,7 +106,9 @@ def test_the_link_opens_the_incident_that_went_on_then(house: House) -> None:
 
 
 def test_a_failed_resource_has_its_own(house: House) -> None:
-    assert "url=/incidents/web-n1" in house.get(house.link("resource", node="n1", rsc="web", rc="1", target_rc="0")).text
+    assert (
+        "url=/incidents/web-n1" in house.get(house.link("resource", node="n1", rsc="web", rc="1", target_rc="0")).text
+    )
 
 
 def test_links_that_open_nothing(house: House) -> None:
@@ -117,9 +131,13 @@ def test_alerts_without_an_incident_or_a_console_have_no_link(house: House) -> N
 
 def test_an_answer_is_given_by_its_button(house: House, monkeypatch: pytest.MonkeyPatch) -> None:
     asked: list[str] = []
-    replies = iter([protocol.Reply(serial=1), protocol.Reply(serial=1, rc=4, message="It was used.", data={"code": "used"}), None])
+    replies = iter(
+        [protocol.Reply(serial=1), protocol.Reply(serial=1, rc=4, message="It was used.", data={"code": "used"}), None]
+    )
 
-    def manager(path: Path, question: protocol.AnswerGiven | protocol.AnswerQuery, seconds: int) -> protocol.Reply | None:
+    def manager(
+        path: Path, question: protocol.AnswerGiven | protocol.AnswerQuery, seconds: int
+    ) -> protocol.Reply | None:
         if isinstance(question, protocol.AnswerQuery):
             return protocol.Reply(serial=1, data={"word": "now", "target": "n2"})
         asked.append(question.token)
@@ -130,7 +148,10 @@ def test_an_answer_is_given_by_its_button(house: House, monkeypatch: pytest.Monk
     answer = house.get(address)
     assert answer.status == 200 and "Take over now: n2" in answer.text and not asked
     assert (found := re.search(r'name="t" value="([^"]+)"', answer.text)) and found[1] == TOKEN
-    said = [ask(house.app, "POST", "/answer", headers={"accept": "application/json"}, body=f"t={TOKEN}".encode()) for _ in range(3)]
+    said = [
+        ask(house.app, "POST", "/answer", headers={"accept": "application/json"}, body=f"t={TOKEN}".encode())
+        for _ in range(3)
+    ]
     assert [each.status for each in said] == [200, 409, 503] and asked == [TOKEN] * 3
     assert said[1].json == {"status": 409, "message": "It was used."}
     assert house.get("/answer?t=x").status == 400

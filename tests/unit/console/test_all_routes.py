@@ -29,7 +29,9 @@ async def nobody(request: visits.Request) -> protocol.Answer:
 
 ENTRY = Entry(nobody, "n1", is_plain=False)
 ROUTES = [each for each in parts(ENTRY, CHOSEN, places.places(CHOSEN), {})[0] if isinstance(each, Route)]
-BEHIND = [(method, each.path) for each in ROUTES for method in sorted(each.methods or ()) if not each.path.startswith(OPEN)]
+BEHIND = [
+    (method, each.path) for each in ROUTES for method in sorted(each.methods or ()) if not each.path.startswith(OPEN)
+]
 ANNA = Token(name="t", user="anna", scope="read", sha256=token_hash("qc_t"), created_at=0, ends_at=9**12)
 
 

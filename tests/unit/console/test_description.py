@@ -75,6 +75,8 @@ def _may(who: Visitor, scope: Scope, path: str) -> bool:
         row = next(row for row in ROWS if row.path == path and row.scope == scope)
         return is_open(row, who.scope)
     if who.user == "guest":  # he reads all; what he stages or acts is judged by what it would change
-        is_judged = path.startswith(("/changes", "/proofs")) or path.endswith(("/clear", "/resources/{resource}/cleanup", "/cleanup"))
+        is_judged = path.startswith(("/changes", "/proofs")) or path.endswith(
+            ("/clear", "/resources/{resource}/cleanup", "/cleanup")
+        )
         return scope == "read" or is_judged
     return False

@@ -19,7 +19,11 @@ from tests.waiting import PATIENCE_SECONDS
 
 from .asking import ask, asked, scope_of
 
-FORM = {"content-type": "application/x-www-form-urlencoded", "origin": "https://n1:7480", "sec-fetch-site": "same-origin"}
+FORM = {
+    "content-type": "application/x-www-form-urlencoded",
+    "origin": "https://n1:7480",
+    "sec-fetch-site": "same-origin",
+}
 
 
 class TestDoor:
@@ -42,7 +46,6 @@ class TestDoor:
         form = "" if "x-program" in request.headers else "secret"
         return Visit(visitor=Visitor(user), client=user, form_token=form, is_good=self.counts)
 
-
     async def client(self, request: Request, body: bytes) -> str:
         return request.headers.get("x-session", "") or body.decode() * body.startswith(b"link")
 
@@ -53,10 +56,13 @@ class House:
         self.door = TestDoor()
         self.done: list[dict[str, str]] = []
         routes = [
-            Route("/", self.page), Route("/act", self.act, methods=["POST"]), Route("/events", self.events),
-            Route("/static/x.css", self.page), Route("/api/v1/act", self.page, methods=["POST"]),
+            Route("/", self.page),
+            Route("/act", self.act, methods=["POST"]),
+            Route("/events", self.events),
+            Route("/static/x.css", self.page),
+            Route("/api/v1/act", self.page, methods=["POST"]),
             Route("/enter", self.page, methods=["GET", "POST"]),
-        ]  # fmt: skip
+        ]
         self.app = Guard(Starlette(routes=routes), self.door, {"n1", "::1"}, lambda: self.now)
 
     async def page(self, request: Request) -> Response:
@@ -87,7 +93,9 @@ def test_a_page_knows_its_visitor_and_has_the_headers(house: House) -> None:
     answer = ask(house.app, "GET", "/", headers=ANNA)
     assert (answer.status, answer.text) == (200, "anna secret")
     policy = answer.headers["content-security-policy"]
-    assert policy.startswith("default-src 'none'; script-src 'self';") and "require-trusted-types-for 'script'" in policy
+    assert (
+        policy.startswith("default-src 'none'; script-src 'self';") and "require-trusted-types-for 'script'" in policy
+    )
     assert answer.headers["cache-control"] == "no-store"
 
 
@@ -114,7 +122,9 @@ def test_an_own_form_acts(house: House) -> None:
         ({"content-length": "many"}, "secret", 400, "bad-length"),
     ],
 )
-def test_what_is_not_from_our_page_does_nothing(house: House, headers: dict[str, str], token: str, status: int, code: str) -> None:
+def test_what_is_not_from_our_page_does_nothing(
+    house: House, headers: dict[str, str], token: str, status: int, code: str
+) -> None:
     answer = ask(house.app, "POST", "/act", headers=ANNA | FORM | headers, body=f"{FORM_TOKEN}={token}".encode())
     assert (answer.status, answer.json["code"], house.done) == (status, code, [])
     assert answer.headers["content-type"] == "application/problem+json" and answer.json["detail"].endswith(".")
@@ -139,7 +149,9 @@ def test_a_stranger_is_told_what_to_do_as_a_page_or_as_json(house: House) -> Non
     assert ask(house.app, "POST", "/static/x.css", headers=FORM, body=b"x" * 5000).json["code"] == "too-large"
 
 
-def test_requests_that_are_never_finished_count_by_what_they_have_sent(house: House, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_requests_that_are_never_finished_count_by_what_they_have_sent(
+    house: House, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(guards, "BODIES_BYTES_MAX", 40)
     monkeypatch.setattr(guards, "SMALL_BODY_BYTES", 2)
     sent = asyncio.Event()
@@ -159,12 +171,18 @@ def test_requests_that_are_never_finished_count_by_what_they_have_sent(house: Ho
         await sent.wait()
         answer = await asked(house.app, "POST", "/api/v1/act", headers=program, body=b"yyy")
         assert (answer.status, answer.json["code"]) == (503, "busy")
-        assert (await asked(house.app, "POST", "/api/v1/act", headers=program, body=b"yy")).status == 200, "an act is small"
+        assert (await asked(house.app, "POST", "/api/v1/act", headers=program, body=b"yy")).status == 200, (
+            "an act is small"
+        )
         berta = program | {"x-user": "berta"}
-        assert (await asked(house.app, "POST", "/api/v1/act", headers=berta, body=b"yyy")).status == 200, "others have room of their own"
+        assert (await asked(house.app, "POST", "/api/v1/act", headers=berta, body=b"yyy")).status == 200, (
+            "others have room of their own"
+        )
         unfinished.cancel()
         await asyncio.wait([unfinished])
-        assert (await asked(house.app, "POST", "/api/v1/act", headers=program, body=b"yyy")).status == 200, "there is room again"
+        assert (await asked(house.app, "POST", "/api/v1/act", headers=program, body=b"yyy")).status == 200, (
+            "there is room again"
+        )
 
     asyncio.run(asyncio.wait_for(run(), PATIENCE_SECONDS))
 
@@ -186,7 +204,9 @@ def test_strangers_of_an_address_take_nothing_from_those_whom_the_cluster_knows(
     assert [ask(house.app, "GET", "/enter").status for _ in range(101)] == [200] * 100 + [429]
     assert ask(house.app, "POST", "/enter", body=b"nothing").status == 429
     assert ask(house.app, "GET", "/enter", headers={"x-session": "anna"}).status == 200
-    assert ask(house.app, "POST", "/enter", body=b"link 1").status == 200, "a link that the cluster has made, by the form of its page"
+    assert ask(house.app, "POST", "/enter", body=b"link 1").status == 200, (
+        "a link that the cluster has made, by the form of its page"
+    )
     assert ask(house.app, "GET", "/static/x.css").status == 200, "the page of a link has its style"
     assert ask(house.app, "GET", "/", headers=ANNA).status == 200
 

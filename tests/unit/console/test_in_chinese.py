@@ -32,9 +32,19 @@ from .test_readings import AT, FENCED, GONE, LOST, POWER, RUNNING, TAKEN_OVER, h
 AGENTS = "no route to host"  # what an agent has written
 ENGLISH = re.compile(r"[A-Za-z']{2,}(?:[ ,:;]+[a-z']{2,}){2,}")
 REQUEST = entries.ActionRequest(
-    key="1:1:0:u", node="n1", executor="n1", resource="server", agent_class="ocf", provider="p", agent="a", operation="start",
-    interval_ms=0, timeout_ms=20_000, target_rc=0, parameters={},
-)  # fmt: skip
+    key="1:1:0:u",
+    node="n1",
+    executor="n1",
+    resource="server",
+    agent_class="ocf",
+    provider="p",
+    agent="a",
+    operation="start",
+    interval_ms=0,
+    timeout_ms=20_000,
+    target_rc=0,
+    parameters={},
+)
 
 
 class Seen(StandIn):
@@ -51,7 +61,11 @@ class Seen(StandIn):
         return found
 
     async def incident(self, who: Visitor, name: str) -> TimeLine:
-        return next(timeline(self.look, case) for case in cases(self.look, tuple(resources(self.look))) if case.incident.id == name)
+        return next(
+            timeline(self.look, case)
+            for case in cases(self.look, tuple(resources(self.look)))
+            if case.incident.id == name
+        )
 
     async def proofs(self, who: Visitor) -> tuple[Proof, ...]:
         return (self.proof,) if self.proof is not None else ()
@@ -67,12 +81,13 @@ def english(tree: etree._Element) -> Iterator[str]:
 def read_all(cluster: Seen) -> list[str]:
     """On each page that tells of the cluster."""
     known = cluster.status_now
-    paths = ["/", *(f"/incidents/{each.id}" for each in known.incidents), *(f"/nodes/{each.name}" for each in known.nodes)]
+    paths = [
+        "/",
+        *(f"/incidents/{each.id}" for each in known.incidents),
+        *(f"/nodes/{each.name}" for each in known.nodes),
+    ]
     paths += [f"/resources/{each.id}" for top in known.resources for each in (top, *top.children)]
     return [f"{path}: {text}" for path in paths for text in english(page(cluster, path, headers=CHINESE))]
-
-
-# ---- agents -------------------------------------------------------------------------------------------------------------
 
 
 def failed(said: Said, rc: int = 1, op_status: int = 0) -> str:
@@ -92,7 +107,12 @@ def failed(said: Said, rc: int = 1, op_status: int = 0) -> str:
         AgentExited(key="k", rc=1, timed_out=True, alive=True),
         AgentExited(key="k", rc=1, killed=True),
         AgentExited(key="k", rc=5, missing=True),
-        AgentExited(key="k", rc=5, missing=True, said=say("reasons.agent-not-found", agent="ocf:p:a", file="p/a", folders=("/x",))),
+        AgentExited(
+            key="k",
+            rc=5,
+            missing=True,
+            said=say("reasons.agent-not-found", agent="ocf:p:a", file="p/a", folders=("/x",)),
+        ),
         AgentExited(key="k", rc=3),
         AgentExited(key="k", rc=6),
     ],
@@ -102,29 +122,47 @@ def test_an_agent_that_has_failed(event: AgentExited) -> None:
     assert read_all(Seen(reply(failed(said, rc, op_status), node(2)))) == []
 
 
-# ---- nodes --------------------------------------------------------------------------------------------------------------
-
 FAILED_THERE = say("reasons.stop-failed-why", resource="ip", why=say("reasons.exit-code-why", code="1", why=AGENTS))
 CAUSES = (
-    *(say(f"reasons.{name}") for name in ("gone", "unseen", "manager-gone", "not-joined", "demanded", "peer-gone", "peer-process")),
-    say("reasons.asked", user="anna"), FAILED_THERE,
-)  # fmt: skip
+    *(
+        say(f"reasons.{name}")
+        for name in ("gone", "unseen", "manager-gone", "not-joined", "demanded", "peer-gone", "peer-process")
+    ),
+    say("reasons.asked", user="anna"),
+    FAILED_THERE,
+)
 RESULTS = (
-    say("reasons.step-reboot", device="power", why=say("reasons.late-after", seconds="60", option="pcmk_reboot_timeout")),
-    say("reasons.several", reasons=(say("reasons.step-off", device="power", why=say("reasons.said-code", why=AGENTS, code=1)),
-                                    say("reasons.not-on-list", device="ilo", node="n2"))),
-    say("reasons.no-device-for", node="n2"), say("reasons.executor-silent", node="n1"), say("reasons.ran-on"),
-)  # fmt: skip
+    say(
+        "reasons.step-reboot", device="power", why=say("reasons.late-after", seconds="60", option="pcmk_reboot_timeout")
+    ),
+    say(
+        "reasons.several",
+        reasons=(
+            say("reasons.step-off", device="power", why=say("reasons.said-code", why=AGENTS, code=1)),
+            say("reasons.not-on-list", device="ilo", node="n2"),
+        ),
+    ),
+    say("reasons.no-device-for", node="n2"),
+    say("reasons.executor-silent", node="n1"),
+    say("reasons.ran-on"),
+)
 
 
 def fenced(cause: Sentence, result: Sentence | None = None) -> FenceRecord:
     told = replace(FENCED, cause=in_words(cause), said_cause=cause)
-    return told if result is None else replace(told, state="failed", device="", reason=in_words(result), said_reason=result)
+    return (
+        told
+        if result is None
+        else replace(told, state="failed", device="", reason=in_words(result), said_reason=result)
+    )
 
 
 @pytest.mark.parametrize("cause", CAUSES, ids=lambda cause: cause.code)
 def test_a_node_that_is_fenced(cause: Sentence) -> None:
-    assert read_all(Seen(reply(TAKEN_OVER, node(2, state=GONE), presences=("online", "down"), fences=(fenced(cause),)))) == []
+    assert (
+        read_all(Seen(reply(TAKEN_OVER, node(2, state=GONE), presences=("online", "down"), fences=(fenced(cause),))))
+        == []
+    )
 
 
 @pytest.mark.parametrize("result", RESULTS, ids=lambda result: result.code)
@@ -142,7 +180,9 @@ def test_an_arbiter_that_postpones_a_takeover() -> None:
 
 
 def test_a_node_that_is_lost_without_fencing() -> None:
-    loss = Loss(node="n2", boot_id="boot-2-long", loss=1, lost_at=AT, word="now", by="anna", said_at=AT + 5, lapsed_at=AT + 6)
+    loss = Loss(
+        node="n2", boot_id="boot-2-long", loss=1, lost_at=AT, word="now", by="anna", said_at=AT + 5, lapsed_at=AT + 6
+    )
     assert read_all(Seen(reply(TAKEN_OVER, node(2, state=GONE), presences=("online", "lapsed"), losses=(loss,)))) == []
 
 
@@ -151,19 +191,30 @@ def test_what_a_member_of_an_earlier_release_has_written_is_shown() -> None:
     assert any("the node is gone without" in text for text in read_all(Seen(old)))
 
 
-# ---- the proof, and what is refused ---------------------------------------------------------------------------------------
-
-
 def every(part: str) -> Iterator[Sentence]:
     """With something in each field."""
     for name, template in table("english", part).items():
-        lists = {field for field in fields_of(template) if re.search(rf"{{{field}:(and|or|spaced|clauses|row|is\|are)}}", template)}
-        yield Sentence(f"{part}.{name}", {field: ("n1", "n2") if field in lists else "n1" for field in fields_of(template)})
+        lists = {
+            field
+            for field in fields_of(template)
+            if re.search(rf"{{{field}:(and|or|spaced|clauses|row|is\|are)}}", template)
+        }
+        yield Sentence(
+            f"{part}.{name}", {field: ("n1", "n2") if field in lists else "n1" for field in fields_of(template)}
+        )
 
 
 def test_the_page_of_the_proof_has_no_english() -> None:
     faults = tuple(
-        Fault(id=said.code, text=in_words(said), said=said, why=in_words(said), said_why=said, kind="node", verdict="stays-down")
+        Fault(
+            id=said.code,
+            text=in_words(said),
+            said=said,
+            why=in_words(said),
+            said_why=said,
+            kind="node",
+            verdict="stays-down",
+        )
         for said in every("proving")
     )
     proof = Proof(state="done", began_at=AT, ended_at=AT, faults=faults)

@@ -17,7 +17,9 @@ from tests import build
 from . import standing
 from .visiting import Courier
 
-PROGRAM = "import sys, quorate.console.process; print([name for name in sys.modules if name.startswith(tuple(sys.argv[1:]))])"
+PROGRAM = (
+    "import sys, quorate.console.process; print([name for name in sys.modules if name.startswith(tuple(sys.argv[1:]))])"
+)
 TOKEN = Token(name="t", user="root", scope="read", sha256=token_hash("qc_t"), created_at=0, ends_at=9**12)
 
 # The console, as the supervisor forks it, under several requests. Prints what it has imported itself.
@@ -72,7 +74,9 @@ asyncio.run(main())
 """
 
 
-@pytest.mark.parametrize("room", ["quorate.core.manager", "quorate.core.controller", "quorate.simulation", "quorate.analysis"])
+@pytest.mark.parametrize(
+    "room", ["quorate.core.manager", "quorate.core.controller", "quorate.simulation", "quorate.analysis"]
+)
 def test_what_it_does_not_need_is_not_loaded(room: str) -> None:
     found = subprocess.run([sys.executable, "-c", PROGRAM, room], capture_output=True, text=True, check=True)
     assert found.stdout.strip() == "[]"
@@ -93,9 +97,14 @@ async def _imported(run: Path) -> tuple[int | None, str, str]:
         await asyncio.start_unix_server(courier.porter.connected, str(courier.where.console_socket)),
     ]
     process = await asyncio.create_subprocess_exec(
-        sys.executable, "-c", CONSOLE, str(run), cwd=Path(__file__).parents[3],
-        stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.PIPE,
-    )  # fmt: skip
+        sys.executable,
+        "-c",
+        CONSOLE,
+        str(run),
+        cwd=Path(__file__).parents[3],
+        stdout=asyncio.subprocess.PIPE,
+        stderr=asyncio.subprocess.PIPE,
+    )
     printed, errors = await process.communicate()
     for server in servers:
         server.close()

@@ -41,7 +41,11 @@ def test_each_copy_has_its_state(machine: Path) -> None:
     assert (data.devices[0].written, data.devices[0].upper_pending, data.devices[0].lower_pending) == (30, 4, 1)
     peers = data.connections[0].peer_devices
     assert [(each.peer_disk_state, each.percent_in_sync) for each in peers] == [("UpToDate", 100), ("Inconsistent", 75)]
-    assert (log.name, log.connections[0].peer_role, log.connections[0].peer_devices[0].peer_disk_state) == ("log", "Unknown", "DUnknown")
+    assert (log.name, log.connections[0].peer_role, log.connections[0].peer_devices[0].peer_disk_state) == (
+        "log",
+        "Unknown",
+        "DUnknown",
+    )
 
 
 def test_drbd_9_has_no_devices_there(machine: Path) -> None:

@@ -70,9 +70,6 @@ def resources(found: dict[str, Rows], status: str = "active") -> set[tuple[str, 
     }
 
 
-# ---- nodes and resources ----------------------------------------------------------------------------------------------
-
-
 def test_what_is_stopped_has_one_row_without_a_node() -> None:
     found = rows(STOPPED)["ha_cluster_pacemaker_resources"]
     stopped = {key[1] for key, value in found.items() if key[0] == "" and key[2] == "stopped" and value == 0}
@@ -87,14 +84,18 @@ def test_the_node_of_a_primary_by_the_store_has_a_row() -> None:
 def test_a_closed_store_has_a_row_with_its_reason() -> None:
     said = say("manager.store-closed", node="db1", why=say("store.may-be-old", node="db2"))
     assert "quorate_store_closed" not in rows()
-    assert rows(msgspec.structs.replace(HEALTHY, sentences=(said,)))["quorate_store_closed"] == {("shop", "db1", "may-be-old"): 1}
+    assert rows(msgspec.structs.replace(HEALTHY, sentences=(said,)))["quorate_store_closed"] == {
+        ("shop", "db1", "may-be-old"): 1
+    }
 
 
 def test_members_of_a_cloned_group_and_of_a_bundle_have_rows() -> None:
     group = f'<clone id="c"><group id="g">{monitored("a")}</group></clone>'
     bundle = '<bundle id="b"><podman image="i" replicas="1"/></bundle>'
     states = state(1, history("a", ("start", 0)) + history("b-podman-0", ("start", 0))) + state(2)
-    document = re.sub(rb"<resources>.*</resources>", f"<resources>{group}{bundle}</resources>".encode(), demo_cib(states))
+    document = re.sub(
+        rb"<resources>.*</resources>", f"<resources>{group}{bundle}</resources>".encode(), demo_cib(states)
+    )
     found = rows(msgspec.structs.replace(HEALTHY, cib=document))
     assert resources(found) == {("db1", "a", "started", "g", "c"), ("db1", "b-podman-0", "started", "", "b")}
     assert found["quorate_resource_up"] == {("shop", "c"): 1, ("shop", "b"): 1}
@@ -104,14 +105,22 @@ def test_values_that_look_secret_are_hidden() -> None:
     text = page.text(facts())
     assert b"hidden-value" not in text
     assert ("db1", "api-token", "******") in read(text)["ha_cluster_pacemaker_node_attributes"]
-    document = (HEALTHY.cib or b"").replace(b'name="pgsql-status" value="PRI"', b'name="note" value="ask anna, password=hidden-value"')
+    document = (HEALTHY.cib or b"").replace(
+        b'name="pgsql-status" value="PRI"', b'name="note" value="ask anna, password=hidden-value"'
+    )
     found = rows(msgspec.structs.replace(HEALTHY, cib=document))["ha_cluster_pacemaker_node_attributes"]
     assert ("db1", "note", "ask anna, password=******") in found
 
 
-@pytest.mark.parametrize(("written", "told"), [
-    ("Tue Jan  5 07:50:00 2027", True), ("Fri Jan 15 07:50:00 2027", True), ("yesterday", False), ("", False),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("written", "told"),
+    [
+        ("Tue Jan  5 07:50:00 2027", True),
+        ("Fri Jan 15 07:50:00 2027", True),
+        ("yesterday", False),
+        ("", False),
+    ],
+)
 def test_the_last_change_has_a_time_where_one_is_written(written: str, told: bool) -> None:
     document = re.sub(rb'cib-last-written="[^"]*"', f'cib-last-written="{written}"'.encode(), HEALTHY.cib or b"")
     assert ("ha_cluster_pacemaker_config_last_change" in rows(msgspec.structs.replace(HEALTHY, cib=document))) is told
@@ -127,11 +136,14 @@ def test_constraints_with_rules_say_what_holds() -> None:
     assert found[("r", "db2", "web", "")] == float("-inf")
 
 
-@pytest.mark.parametrize(("reply", "up"), [
-    (HEALTHY, {"web": 1, "pg-clone": 1, "ping-clone": 1}),
-    (NODE_LOST, {"web": 0, "pg-clone": 1, "ping-clone": 1}),
-    (STOPPED, {"web": 1, "ping-clone": 1}),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("reply", "up"),
+    [
+        (HEALTHY, {"web": 1, "pg-clone": 1, "ping-clone": 1}),
+        (NODE_LOST, {"web": 0, "pg-clone": 1, "ping-clone": 1}),
+        (STOPPED, {"web": 1, "ping-clone": 1}),
+    ],
+)
 def test_a_service_is_up_or_not_and_what_is_disabled_has_no_row(reply: StatusReply, up: dict[str, float]) -> None:
     assert rows(reply)["quorate_resource_up"] == {("shop", name): value for name, value in up.items()}
 
@@ -144,26 +156,37 @@ def test_a_promotable_clone_without_a_promoted_instance_is_down() -> None:
 
 def test_the_warnings_are_those_of_crm_mon() -> None:
     both = clusters.ON_DB2
-    down = msgspec.structs.replace(HEALTHY, cib=demo_cib(state(1, both) + state(2, both)), banners=("FENCING IS SWITCHED OFF",))
+    down = msgspec.structs.replace(
+        HEALTHY, cib=demo_cib(state(1, both) + state(2, both)), banners=("FENCING IS SWITCHED OFF",)
+    )
     found = build(parse_fragment(down.cib or b""), clusters.NOW, reply=down)
     assert any("pg-clone" in line for line in found.headlines)
     assert rows(down)["quorate_warnings"] == {("shop",): len(found.headlines) + 1}
 
 
-@pytest.mark.parametrize(("name", "first", "is_under_way"), [
-    ("all is well", ("well", "ok", "All is well: 1 service runs, 3 nodes are online"), False),
-    ("a service is being started", ("at-work", "notice", "app is being started"), True),
-    ("a service runs on two nodes",
-     ("found-twice", "error", "app runs on n1 and n2 at once, but it must run only once: its data may be damaged"), False),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("name", "first", "is_under_way"),
+    [
+        ("all is well", ("well", "ok", "All is well: 1 service runs, 3 nodes are online"), False),
+        ("a service is being started", ("at-work", "notice", "app is being started"), True),
+        (
+            "a service runs on two nodes",
+            (
+                "found-twice",
+                "error",
+                "app runs on n1 and n2 at once, but it must run only once: its data may be damaged",
+            ),
+            False,
+        ),
+    ],
+)
 def test_the_verdict_stands_there_with_its_sentence(name: str, first: tuple[str, ...], is_under_way: bool) -> None:
     state, more, _ = MATRIX[name]
     found = rows(state.reply(**more), now=AT)
     assert {key[1:]: place for key, place in found["quorate_verdict"].items()} == {first: 1}
-    assert is_under_way in [value == 1 for (_, name), value in found["quorate_resource_under_way"].items() if name != "power"]
-
-
-# ---- votes, links, disks --------------------------------------------------------------------------------------------------
+    assert is_under_way in [
+        value == 1 for (_, name), value in found["quorate_resource_under_way"].items() if name != "power"
+    ]
 
 
 def test_a_pair_needs_one_vote_and_links_to_a_lost_node_are_not_faulty() -> None:
@@ -179,15 +202,15 @@ def test_without_the_settings_rings_have_no_address() -> None:
     assert set(rows(settings=None)["ha_cluster_corosync_rings"]) == {("1.4", "1", "0", ""), ("1.4", "1", "1", "")}
 
 
-@pytest.mark.parametrize("more", [
-    {"missing": frozenset({"/dev/shared"})},
-    {"reply": msgspec.structs.replace(HEALTHY, arbiters=(clusters.arbiter("silent"),))},
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "more",
+    [
+        {"missing": frozenset({"/dev/shared"})},
+        {"reply": msgspec.structs.replace(HEALTHY, arbiters=(clusters.arbiter("silent"),))},
+    ],
+)
 def test_a_quorum_disk_that_is_missing_or_silent_is_unhealthy(more: dict[str, object]) -> None:
     assert rows(**more)["ha_cluster_sbd_devices"] == {("/dev/shared", "unhealthy"): 1}
-
-
-# ---- while the cluster is down ------------------------------------------------------------------------------------------
 
 
 def test_without_a_manager_the_node_tells_what_it_knows() -> None:
@@ -214,9 +237,6 @@ def test_other_output_of_drbdsetup_is_a_failure(output: bytes) -> None:
     assert rows(drbd=drbd.Drbd(resources=drbd.resources_of(output)))["ha_cluster_scrape_success"][("drbd",)] == 0
 
 
-# ---- the route ---------------------------------------------------------------------------------------------------------------
-
-
 class FakeCluster:
     """Only what the metrics ask."""
 
@@ -233,7 +253,10 @@ class FakeCluster:
 
 def get(cluster: Any, times: int = 1, method: str = "GET") -> tuple[int, bytes]:
     """Status and body of the last answer. `cluster`: or the routes."""
-    app, sent = Starlette(routes=cluster if isinstance(cluster, list) else routes(cluster, clusters.demo_settings())), []
+    app, sent = (
+        Starlette(routes=cluster if isinstance(cluster, list) else routes(cluster, clusters.demo_settings())),
+        [],
+    )
 
     async def receive() -> dict[str, Any]:
         return {"type": "http.request", "body": b"", "more_body": False}
@@ -332,9 +355,6 @@ def test_drbd_is_asked_where_it_is_installed(tmp_path: Path, monkeypatch: pytest
     monkeypatch.setattr(module, "PROGRAM_SECONDS", 0.05)
     program.write_text("#!/bin/sh\nexec sleep 60\n")
     assert asyncio.run(module.read_drbd()) == drbd.Drbd(split_brains=(("my-data", "0"),))
-
-
-# ---- what names the metrics ---------------------------------------------------------------------------------------------------
 
 
 def test_texts_and_numbers_are_read_as_they_were() -> None:

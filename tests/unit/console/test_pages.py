@@ -70,9 +70,6 @@ def send(app: Entrance, path: str, given: dict[str, str]):
     return ask(app, "POST", path, headers=FORM, body=urlencode(given).encode())
 
 
-# ---- what is shown ----------------------------------------------------------------------------------------------------
-
-
 @pytest.mark.parametrize("status", [samples.HEALTHY, samples.LOST, samples.FAILED])
 @pytest.mark.parametrize("path", PAGES)
 def test_each_page_is_there_in_both_languages(path: str, status: Status) -> None:
@@ -94,7 +91,9 @@ def test_the_verdict_and_the_question_come_first() -> None:
 
 def test_the_buttons_of_a_question_stand_above_the_commands_that_do_the_same() -> None:
     asked = replace(samples.TAKEOVER, text=Text(text="Is the power of db1 off?"))
-    note = Text(text="db1 was lost and is not fenced. Its fencing fails. If its power is off for certain: stonith_admin --confirm db1")
+    note = Text(
+        text="db1 was lost and is not fenced. Its fencing fails. If its power is off for certain: stonith_admin --confirm db1"
+    )
     seen = replace(samples.LOST, questions=(asked,), notes=(note, Text(text="The disk is full")))
     tree = page(StandIn(seen), "/")
     assert texts(tree, "//main/section[1]/p") == ["The disk is full"]
@@ -123,20 +122,24 @@ def test_a_resource_says_why_on_each_node() -> None:
         "db1 Can run here",
         "db3 May not run here",
     ]
-    assert "The constraint no-data-on-db3 forbids it" in texts(
-        tree, "//section[@aria-labelledby='where']//li/ul/li"
-    )
+    assert "The constraint no-data-on-db3 forbids it" in texts(tree, "//section[@aria-labelledby='where']//li/ul/li")
     assert tree.xpath("//a[text()='Move it here']/@href") == ["/act/move?resource=database&node=db1&minutes=0"]
 
 
 def test_a_reason_without_words_of_its_own_is_told_as_explain_does() -> None:
     english, chinese = Words("english", 0), Words("chinese", 0)
     known = Reason(kind="standby", text=Text(text="node db1 is in standby (standby)"), subject="standby", node="db1")
-    assert (reason(english, known), reason(chinese, known)) == ("db1 is in standby", "db1 \u5904\u4e8e\u5907\u7528\u72b6\u6001")
+    assert (reason(english, known), reason(chinese, known)) == (
+        "db1 is in standby",
+        "db1 \u5904\u4e8e\u5907\u7528\u72b6\u6001",
+    )
     other = Reason(kind="clone-limit", text=Text(text="web has its instances elsewhere"))
     assert reason(english, other) == "web has its instances elsewhere"
     shown = reason(chinese, other)
-    assert isinstance(shown, etree._Element) and (shown.get("lang"), shown.text) == ("en", "web has its instances elsewhere")
+    assert isinstance(shown, etree._Element) and (shown.get("lang"), shown.text) == (
+        "en",
+        "web has its instances elsewhere",
+    )
 
 
 def test_who_may_only_read_sees_no_buttons() -> None:
@@ -165,7 +168,9 @@ def test_who_comes_by_a_link_answers_the_question_of_its_incident() -> None:
     tree = html.document_fromstring(ask(app, "GET", address).text)
     assert texts(tree, "//main//button") == ["Take over now"] and "shop" not in tree.text_content()
     answer = send(app, "/act/answer", fields(tree))
-    assert cluster.done[0][0] == Answer(question="17", word="now") and answer.headers["location"].startswith(f"{path}?done=")
+    assert cluster.done[0][0] == Answer(question="17", word="now") and answer.headers["location"].startswith(
+        f"{path}?done="
+    )
     assert "It is done" in ask(app, "GET", answer.headers["location"]).text
 
     async def forgotten(who: Visitor, name: str) -> TimeLine:
@@ -194,7 +199,9 @@ def test_a_time_beyond_the_calendar_makes_no_endless_page(at: int) -> None:
     line = samples.TIME_LINE
 
     async def told(*_: object) -> TimeLine:
-        return replace(line, incident=replace(line.incident, ended_at=at), marks=(*line.marks, replace(line.marks[-1], at=at)))
+        return replace(
+            line, incident=replace(line.incident, ended_at=at), marks=(*line.marks, replace(line.marks[-1], at=at))
+        )
 
     cluster = StandIn()
     cluster.incident = told  # type: ignore[method-assign]
@@ -219,7 +226,11 @@ def test_old_page_names_the_other_nodes() -> None:
 
 
 def test_commands_in_a_text_are_marked_and_a_button_takes_the_place_of_one() -> None:
-    notes = (Text(text="See `crm status` first"), Text(text="db1 waits: `quorate takeover now db1`"), Text(text="one ` alone"))
+    notes = (
+        Text(text="See `crm status` first"),
+        Text(text="db1 waits: `quorate takeover now db1`"),
+        Text(text="one ` alone"),
+    )
     tree = page(StandIn(replace(samples.LOST, notes=notes)), "/")
     assert texts(tree, "//main/section[1]/p") == ["See crm status first", "one ` alone"]
     assert texts(tree, "//main/section[1]//code") == ["crm status"]
@@ -233,9 +244,6 @@ def test_what_the_manager_warns_of_is_told_in_the_language_of_the_reader() -> No
     assert texts(tree, "//main/section[1]/p") == [in_words(known, "chinese"), "Something new"]
     assert texts(tree, "//main/section[1]/p//*[@lang='en']") == ["Something new"]
     assert texts(page(StandIn(shown), "/"), "//main/section[1]/p") == [in_words(known), "Something new"]
-
-
-# ---- texts that mean harm ---------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("language", ["en", "zh"])
@@ -264,9 +272,6 @@ def test_what_no_tree_can_hold_is_replaced() -> None:
         .decode()
         .endswith('<p title="\ufffd[31m">a\ufffdb\ufffdc\ufffd</p>')
     )
-
-
-# ---- acts -------------------------------------------------------------------------------------------------------------
 
 
 def test_an_act_shows_its_effects_and_does_exactly_that() -> None:
@@ -326,9 +331,6 @@ def test_a_staged_change_is_made_or_dropped() -> None:
     assert send(app, "/changes/c1", given).status == 400
 
 
-# ---- bad input --------------------------------------------------------------------------------------------------------
-
-
 @pytest.mark.parametrize(
     "path, status",
     [
@@ -379,7 +381,9 @@ def test_a_remedy_is_a_command_or_a_sentence() -> None:
     cluster = StandIn()
     cluster.refuses = Refused(403, "scope", "No", remedy="See `crm status` first")
     tree = html.document_fromstring(send(application(cluster), "/act/standby", {"node": "db1", "etag": "41-7"}).text)
-    assert texts(tree, "//main//code") == ["crm status"] and "What helps: See crm status first" in " ".join(texts(tree, "//main//p"))
+    assert texts(tree, "//main//code") == ["crm status"] and "What helps: See crm status first" in " ".join(
+        texts(tree, "//main//p")
+    )
     cluster.refuses = Refused(403, "scope", "No", remedy="quorate console open")
     tree = html.document_fromstring(send(application(cluster), "/act/standby", {"node": "db1", "etag": "41-7"}).text)
     assert texts(tree, "//main//code") == ["quorate console open"]
@@ -390,7 +394,12 @@ def test_a_refusal_of_the_manager_is_told_in_the_language_of_the_reader() -> Non
     cluster = StandIn()
     cluster.refuses = refused(protocol.Reply(serial=1, rc=105, message=in_words(said), said=said))
     answer = ask(application(cluster), "POST", "/act/standby", headers=FORM | CHINESE, body=b"node=db1&etag=41-7")
-    assert answer.status == 404 and "web 在" in answer.text and "上没有历史记录" in answer.text and "hunter2" not in answer.text
+    assert (
+        answer.status == 404
+        and "web 在" in answer.text
+        and "上没有历史记录" in answer.text
+        and "hunter2" not in answer.text
+    )
     asked = Request({"type": "http", "method": "GET", "path": "/api/v1/status", "headers": [], "server": ("n1", 443)})
     problem = json.loads(bytes(refusal(asked, cluster.refuses).body))
     assert problem["said"]["code"] == "refusals.no-history" and problem["said"]["fields"]["resource"] == "web"
@@ -405,9 +414,6 @@ def test_when_the_manager_is_down_the_page_still_links_the_others() -> None:
     tree = html.document_fromstring(answer.text)
     assert answer.status == 503 and texts(tree, "//h1") == ["The cluster does not answer"]
     assert tree.xpath("//main//a[@href='https://db1.example:5561/']")
-
-
-# ---- small parts ------------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -451,9 +457,13 @@ def test_a_change_is_proved_before_it_is_made() -> None:
     (link,) = tree.xpath("//main//a[starts-with(@href, '/proof')]/@href")
     tree = page(cluster, link)
     assert texts(tree, "//h1") == ["With this change, 1 fault ends worse than now"]
-    assert texts(tree, "//main//section//li")[0].startswith("db1 loses power Worse: Services are away for about 8 s (now: 3 s)")
+    assert texts(tree, "//main//section//li")[0].startswith(
+        "db1 loses power Worse: Services are away for about 8 s (now: 3 s)"
+    )
     app = application(cluster)
-    assert send(app, "/proof", fields(tree)).headers["location"] == link and cluster.done == [("prove faster-checks", "")]
+    assert send(app, "/proof", fields(tree)).headers["location"] == link and cluster.done == [
+        ("prove faster-checks", "")
+    ]
 
 
 def test_a_proof_says_which_fencing_does_not_work_and_that_the_cluster_is_in_maintenance() -> None:
@@ -484,7 +494,9 @@ def test_maintenance_ends_where_it_began(path: str) -> None:
     whole = replace(samples.HEALTHY, is_maintenance=True, resources=(unwatched,))
     tree = page(StandIn(whole), path)
     assert tree.xpath("//main//a[contains(@href, '/act/maintenance')]/@href") == ["/act/maintenance?on=false"]
-    assert "The whole cluster is in maintenance. It ends for all nodes and services at once." in texts(tree, "//main//p")
+    assert "The whole cluster is in maintenance. It ends for all nodes and services at once." in texts(
+        tree, "//main//p"
+    )
     nodes = (replace(samples.NODES[0], is_maintenance=True), *samples.NODES[1:])
     tree = page(StandIn(replace(samples.HEALTHY, nodes=nodes, resources=(unwatched,))), path)
     assert tree.xpath("//main//a[contains(@href, '/act/maintenance')]/@href") == ["/act/maintenance?node=db1&on=false"]
@@ -497,7 +509,9 @@ def test_static_files_are_kept_by_the_browser() -> None:
         assert answer.status == 200 and "immutable" in answer.headers["cache-control"]
         packed = ask(app, "GET", path, headers={"accept-encoding": "gzip, br"})
         assert packed.headers["content-encoding"] == "gzip" and gzip.decompress(packed.body) == answer.body
-    assert ask(app, "GET", "/static/page.css").headers["cache-control"] == "max-age=300"  # the next release has another one there
+    assert (
+        ask(app, "GET", "/static/page.css").headers["cache-control"] == "max-age=300"
+    )  # the next release has another one there
     assert ask(app, "GET", "/static/routes.py").status == 404
 
 

@@ -34,7 +34,9 @@ runpy.run_module("quorate.console.proving.worker", run_name="__main__")
 """
 
 
-def proved(monkeypatch: pytest.MonkeyPatch, directory: Path, program: str, work: Callable[[LiveCluster], Awaitable[None]]) -> None:
+def proved(
+    monkeypatch: pytest.MonkeyPatch, directory: Path, program: str, work: Callable[[LiveCluster], Awaitable[None]]
+) -> None:
     monkeypatch.setattr(workers, "PROOF_WORKER", (sys.executable, "-c", program))
 
     async def inner() -> None:
@@ -51,7 +53,9 @@ async def ended(found: LiveCluster) -> Proof:
     return newest
 
 
-def test_one_at_a_time_of_the_present_configuration_or_a_staged_change(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_one_at_a_time_of_the_present_configuration_or_a_staged_change(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
     async def work(found: LiveCluster) -> None:
         assert (await asked(app(found), "GET", "/api/v1/proofs")).json == []
         assert (await post(found, "/proofs")).status == 202
@@ -62,11 +66,16 @@ def test_one_at_a_time_of_the_present_configuration_or_a_staged_change(monkeypat
         change = await found.stage(ROOT, given)
         assert (await post(found, f"/changes/{change.id}/proof", who=ROOT)).json["change"] == change.id
         await ended(found)
-        assert [each.change for each in await found.proofs(ROOT)] == [change.id, ""]  # the newest first, also within a second
+        assert [each.change for each in await found.proofs(ROOT)] == [
+            change.id,
+            "",
+        ]  # the newest first, also within a second
         assert (await post(found, "/proofs")).status == 202
         assert [each.change for each in await found.proofs(ROOT)] == ["", change.id]
         await ended(found)
-        assert [each.change for each in await found.proofs(Visitor(user="root", scope="operate"))] == [""]  # who may not see the change
+        assert [each.change for each in await found.proofs(Visitor(user="root", scope="operate"))] == [
+            ""
+        ]  # who may not see the change
 
     proved(monkeypatch, tmp_path, f"{READ}{FOUND}sys.stdout.buffer.write(found)", work)
 
@@ -84,8 +93,12 @@ def test_each_person_has_a_turn(monkeypatch: pytest.MonkeyPatch, tmp_path: Path)
     proved(monkeypatch, tmp_path, f"{READ}{FOUND}sys.stdout.buffer.write(found)", work)
 
 
-@pytest.mark.parametrize("program, problem", [("import time; time.sleep(999)", "It took longer"), ("raise SystemExit(3)", "ended with 3")])
-def test_what_does_not_end_well_is_told(monkeypatch: pytest.MonkeyPatch, tmp_path: Path, program: str, problem: str) -> None:
+@pytest.mark.parametrize(
+    "program, problem", [("import time; time.sleep(999)", "It took longer"), ("raise SystemExit(3)", "ended with 3")]
+)
+def test_what_does_not_end_well_is_told(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, program: str, problem: str
+) -> None:
     async def work(found: LiveCluster) -> None:
         await found.prove(ROOT)
         proof = await ended(found)
@@ -101,7 +114,9 @@ def test_the_worker_plays_faults_and_compares(monkeypatch: pytest.MonkeyPatch, t
         (nothing,) = (await ended(found)).faults
         assert (nothing.text, nothing.verdict) == ("nothing fails", "stays-down") and nothing.remedy
         given = await found.configuration(ROOT)
-        accepted = given.replace(b'name="run-without-defence" value="true"', b'name="two-nodes-without-defence" value="accepted"')
+        accepted = given.replace(
+            b'name="run-without-defence" value="true"', b'name="two-nodes-without-defence" value="accepted"'
+        )
         await found.prove(ROOT, (await found.stage(ROOT, accepted)).id)
         changed = await ended(found)
         assert [fault.text for fault in changed.faults] == ["n1 loses power"], changed.faults

@@ -48,7 +48,9 @@ RESOURCES = """<group id="web"><primitive id="ip" class="ocf" provider="pacemake
 <primitive id="power" class="stonith" type="fence_test"/>"""
 
 
-def reply(*states: str, presences: tuple[str, ...] = ("online", "online"), resources: str = RESOURCES, **more: Any) -> protocol.StatusReply:
+def reply(
+    *states: str, presences: tuple[str, ...] = ("online", "online"), resources: str = RESOURCES, **more: Any
+) -> protocol.StatusReply:
     nodes = "".join(f'<node id="{i}" uname="n{i}"/>' for i in range(1, len(presences) + 1))
     cib = f"""<cib crm_feature_set="3.19.0" validate-with="pacemaker-3.9" epoch="5" num_updates="1" admin_epoch="0" have-quorum="1"
  dc-uuid="1">
@@ -56,11 +58,18 @@ def reply(*states: str, presences: tuple[str, ...] = ("online", "online"), resou
 <status>{"".join(states)}</status></cib>"""
     facts = tuple(
         protocol.NodeFacts(
-            id=i, name=f"n{i}", in_view=True, manager=True, synced=True, boot_id=f"boot-{i}-long", feature_set="3.19.0", votes=1,
+            id=i,
+            name=f"n{i}",
+            in_view=True,
+            manager=True,
+            synced=True,
+            boot_id=f"boot-{i}-long",
+            feature_set="3.19.0",
+            votes=1,
             presence=each,
         )
         for i, each in enumerate(presences, 1)
-    )  # fmt: skip
+    )
     given: dict[str, Any] = {"quorate": True, "configuration_synced": True, "node": "n1", "dc": "n1", "nodes": facts}
     return protocol.StatusReply(serial=0, cib=cib.encode(), **(given | more))
 
@@ -71,21 +80,49 @@ def read(given: protocol.StatusReply, at: int = AT + 60) -> Status:
 
 POWER = history("power", recorded("power", "start", AT - 500), agent='type="fence_test" class="stonith"')
 FENCED = protocol.FenceRecord(
-    id="f1", target="n2", action="off", origin="n1", client="controller", executor="n1", device="power", state="success", reason="",
-    cause="the node is gone without a word", began_at=AT, ended_at=AT + 2, boot_id="boot-2-long",
-)  # fmt: skip
-RUNNING = node(1, POWER, history("ip", recorded("ip", "start", AT - 300)), history("server", recorded("server", "start", AT - 299)))
-TAKEN_OVER = node(1, POWER, history("ip", recorded("ip", "start", AT + 3)), history("server", recorded("server", "start", AT + 4)))
+    id="f1",
+    target="n2",
+    action="off",
+    origin="n1",
+    client="controller",
+    executor="n1",
+    device="power",
+    state="success",
+    reason="",
+    cause="the node is gone without a word",
+    began_at=AT,
+    ended_at=AT + 2,
+    boot_id="boot-2-long",
+)
+RUNNING = node(
+    1, POWER, history("ip", recorded("ip", "start", AT - 300)), history("server", recorded("server", "start", AT - 299))
+)
+TAKEN_OVER = node(
+    1, POWER, history("ip", recorded("ip", "start", AT + 3)), history("server", recorded("server", "start", AT + 4))
+)
 
 
 def test_a_takeover_is_told_from_the_loss_to_the_last_start() -> None:
-    seen = look(reply(TAKEN_OVER, node(2, state=GONE), presences=("online", "down"), fences=(FENCED,)), LocalTime(AT + 60, UTC))
+    seen = look(
+        reply(TAKEN_OVER, node(2, state=GONE), presences=("online", "down"), fences=(FENCED,)), LocalTime(AT + 60, UTC)
+    )
     (case,) = cases(seen, tuple(resources(seen)))
     assert (case.incident.id, case.incident.began_at, case.incident.ended_at) == ("n2-boot-2-l", AT, AT + 4)
     line = timeline(seen, case)
-    assert [(mark.at - AT, mark.kind) for mark in line.marks] == [(0, "lost"), (0, "fencing"), (2, "fenced"), (3, "start"), (4, "start")]
+    assert [(mark.at - AT, mark.kind) for mark in line.marks] == [
+        (0, "lost"),
+        (0, "fencing"),
+        (2, "fenced"),
+        (3, "start"),
+        (4, "start"),
+    ]
     assert {bar.role for bar in line.bars} == {"Started"}
-    assert {(bar.resource, bar.node) for bar in line.bars} == {("ip", "n1"), ("server", "n1"), ("ip", "n2"), ("server", "n2")}
+    assert {(bar.resource, bar.node) for bar in line.bars} == {
+        ("ip", "n1"),
+        ("server", "n1"),
+        ("ip", "n2"),
+        ("server", "n2"),
+    }
 
 
 @pytest.mark.parametrize("began", [f'last-rc-change="{AT}"', ""])
@@ -93,16 +130,22 @@ def test_a_takeover_is_not_over_while_a_service_is_being_started(began: str) -> 
     """What is under way has no time in the status, as a rule."""
     start = recorded("ip", "start", AT, rc=193, status=-1).replace(f'last-rc-change="{AT}"', began)
     fenced = msgspec.structs.replace(FENCED, ended_at=AT)
-    seen = look(reply(node(1, POWER, history("ip", start)), node(2, state=GONE), presences=("online", "down"), fences=(fenced,)),
-                LocalTime(AT + 1, UTC))  # fmt: skip
+    seen = look(
+        reply(
+            node(1, POWER, history("ip", start)), node(2, state=GONE), presences=("online", "down"), fences=(fenced,)
+        ),
+        LocalTime(AT + 1, UTC),
+    )
     (case,) = cases(seen, tuple(resources(seen)))
     assert case.incident.ended_at is None
 
 
 def test_what_a_lost_node_had_begun_keeps_no_incident_open() -> None:
     stop = recorded("ip", "stop", AT, rc=193, status=-1).replace(f'last-rc-change="{AT}"', "")
-    seen = look(reply(TAKEN_OVER, node(2, history("ip", stop), state=GONE), presences=("online", "down"), fences=(FENCED,)),
-                LocalTime(AT + 60, UTC))  # fmt: skip
+    seen = look(
+        reply(TAKEN_OVER, node(2, history("ip", stop), state=GONE), presences=("online", "down"), fences=(FENCED,)),
+        LocalTime(AT + 60, UTC),
+    )
     (case,) = cases(seen, tuple(resources(seen)))
     assert case.incident.ended_at == AT + 4
 
@@ -114,16 +157,24 @@ def test_a_loss_without_fencing_is_remembered_with_what_was_said() -> None:
     (case,) = cases(seen, tuple(resources(seen)))
     assert (case.incident.id, case.incident.began_at, case.incident.ended_at) == ("n2-boot-2-l", AT, AT + 9)
     assert case.incident.text.text == "n2 was lost, and anna said no to the takeover of its services"
-    assert [(mark.at - AT, mark.kind) for mark in timeline(seen, case).marks] == [(0, "lost"), (5, "decision"), (9, "return")]
+    assert [(mark.at - AT, mark.kind) for mark in timeline(seen, case).marks] == [
+        (0, "lost"),
+        (5, "decision"),
+        (9, "return"),
+    ]
     taken = msgspec.structs.replace(loss, word="", lapsed_at=AT + 1)
     (found,) = read(reply(TAKEN_OVER, node(2, state=GONE), presences=("online", "lapsed"), losses=(taken,))).incidents
     assert found.text.text == "n2 was lost, and counts as off without fencing" and found.resources == ("ip", "server")
 
 
-@pytest.mark.parametrize(("cause", "said"), [
-    ("the node is gone without a word", "n2 was lost, and its fencing failed"), ("asked for by anna", "The fencing of n2 failed"),
-    ("db could not be stopped there (exit code 1)", "The fencing of n2 failed"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("cause", "said"),
+    [
+        ("the node is gone without a word", "n2 was lost, and its fencing failed"),
+        ("asked for by anna", "The fencing of n2 failed"),
+        ("db could not be stopped there (exit code 1)", "The fencing of n2 failed"),
+    ],
+)
 def test_only_what_was_lost_is_called_lost(cause: str, said: str) -> None:
     failed = msgspec.structs.replace(FENCED, state="failed", cause=cause, reason="no answer")
     (incident,) = read(reply(RUNNING, node(2), fences=(failed,))).incidents
@@ -132,27 +183,38 @@ def test_only_what_was_lost_is_called_lost(cause: str, said: str) -> None:
 
 def test_what_is_over_leaves_the_verdict() -> None:
     found = read(reply(TAKEN_OVER, node(2, state=GONE), presences=("online", "down"), fences=(FENCED,)))
-    assert found.verdict.text.startswith("web runs on n1 alone: n2 is not in the cluster.") and found.nodes[1].since == AT + 2
+    assert (
+        found.verdict.text.startswith("web runs on n1 alone: n2 is not in the cluster.")
+        and found.nodes[1].since == AT + 2
+    )
     back = read(reply(TAKEN_OVER, node(2), fences=(FENCED,)))
     assert back.verdict.level == "ok" and len(back.incidents) == 1
     assert read(reply(TAKEN_OVER, node(2), fences=(FENCED,)), AT + 8 * 86_400).incidents == ()
 
 
 def test_what_may_still_run_on_a_lost_node_is_not_called_down() -> None:
-    lost = node(2, history("ip", recorded("ip", "start", AT)), history("server", recorded("server", "start", AT)), state=LOST)
+    lost = node(
+        2, history("ip", recorded("ip", "start", AT)), history("server", recorded("server", "start", AT)), state=LOST
+    )
     found = read(reply(node(1), lost, presences=("online", "lost")))
     assert found.resources[0].state == "unknown"
     assert found.verdict.text == "n2 is lost. Nobody knows whether web still runs there, so it is not started elsewhere"
 
 
 def test_a_group_that_is_being_started_is_not_called_partly_running() -> None:
-    starting = node(1, history("ip", recorded("ip", "start", AT)), history("server", recorded("server", "start", AT, rc=193, status=-1)))
+    starting = node(
+        1,
+        history("ip", recorded("ip", "start", AT)),
+        history("server", recorded("server", "start", AT, rc=193, status=-1)),
+    )
     found = read(reply(starting, node(2)))
     assert found.resources[0].state == "starting" and found.verdict.text == "web is being started" and not found.is_idle
 
 
 def test_a_failure_names_its_reason_and_hides_its_secrets() -> None:
-    broken = node(1, history("ip", recorded("ip", "start", AT, rc=1, reason="&lt;img src=x onerror=alert(1)&gt; password=s3cret")))
+    broken = node(
+        1, history("ip", recorded("ip", "start", AT, rc=1, reason="&lt;img src=x onerror=alert(1)&gt; password=s3cret"))
+    )
     found = read(reply(broken, node(2)))
     group = found.resources[0]
     assert found.verdict.level == "error" and "web" in found.verdict.text
@@ -166,12 +228,16 @@ def test_a_failure_names_its_reason_and_hides_its_secrets() -> None:
     [
         ({"configuration_synced": False}, "n1 has not joined the cluster: what it shows may be old. Ask another node"),
         ({"quorate": False}, "This side of the cluster has no quorum and starts nothing"),
-        ({"links": (protocol.LinkState(peer="n2", link="a", kind="udp", address="", up=False),)},
-         "All services run. n2 is not heard on link a"),
-        ({"arbiters": (protocol.ArbiterState(name="lock", kind="lock", granted=True, last="silent"),)},
-         "All services run. The arbiter lock does not answer"),
+        (
+            {"links": (protocol.LinkState(peer="n2", link="a", kind="udp", address="", up=False),)},
+            "All services run. n2 is not heard on link a",
+        ),
+        (
+            {"arbiters": (protocol.ArbiterState(name="lock", kind="lock", granted=True, last="silent"),)},
+            "All services run. The arbiter lock does not answer",
+        ),
     ],
-)  # fmt: skip
+)
 def test_the_verdict_is_the_worst_there_is(change: dict[str, Any], verdict: str) -> None:
     assert read(reply(TAKEN_OVER, node(2), **change)).verdict.text == verdict
 
@@ -203,7 +269,9 @@ def test_the_etag_changes_with_what_is_shown_and_not_with_the_time() -> None:
 def test_nobody_misses_a_fence_device() -> None:
     whole = document(reply(TAKEN_OVER, node(2)))
     (resting,) = whole.root.iterfind("configuration/nodes/node[@uname='n1']")
-    resting.append(etree.fromstring('<instance_attributes id="s"><nvpair id="p" name="standby" value="on"/></instance_attributes>'))
+    resting.append(
+        etree.fromstring('<instance_attributes id="s"><nvpair id="p" name="standby" value="on"/></instance_attributes>')
+    )
     found = foreseen(whole.root, LocalTime(AT, UTC))
     assert set(found.away_s) == {"ip", "server"} and any("power" in text.text for text in found.actions)
 
@@ -219,15 +287,23 @@ def test_remote_nodes_are_nodes_without_a_vote() -> None:
     remote = '<node_state id="far" uname="far" remote_node="true" in_ccm="true"/>'
     found = read(reply(node(1, started), node(2), remote, resources=RESOURCES + connection))
     assert [(each.name, each.kind, each.votes, each.state) for each in found.nodes] == [
-        ("n1", "cluster", 1, "online"), ("n2", "cluster", 1, "online"), ("far", "remote", 0, "online"),
-    ]  # fmt: skip
+        ("n1", "cluster", 1, "online"),
+        ("n2", "cluster", 1, "online"),
+        ("far", "remote", 0, "online"),
+    ]
 
 
-@pytest.mark.parametrize(("name", "service", "said"), [
-    ("a node is lost with its services", "web",
-     "web was on n2, and nobody knows whether it still runs there. When that is settled, it starts on n1"),
-    ("all is well", "web", "web runs on n1 and stays there"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("name", "service", "said"),
+    [
+        (
+            "a node is lost with its services",
+            "web",
+            "web was on n2, and nobody knows whether it still runs there. When that is settled, it starts on n1",
+        ),
+        ("all is well", "web", "web runs on n1 and stays there"),
+    ],
+)
 def test_of_a_lost_node_nobody_says_that_a_service_runs_there(name: str, service: str, said: str) -> None:
     state, more, _ = MATRIX[name]
     found = why(look(state.reply(**more), LocalTime(NOW, UTC)), service)

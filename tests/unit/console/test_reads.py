@@ -69,14 +69,26 @@ def test_the_status_of_a_cluster_that_works(tmp_path: Path) -> None:
     assert answer.status == 200 and answer.headers["content-type"] == "application/json"
     found = answer.json
     assert found["verdict"] == {
-        "text": "All is well: 2 services run, 2 nodes are online", "level": "ok", "code": "cluster.well", "command": "",
+        "text": "All is well: 2 services run, 2 nodes are online",
+        "level": "ok",
+        "code": "cluster.well",
+        "command": "",
         "said": {"code": "cluster.well", "fields": {"services": 2, "nodes": 2}},
-    }  # fmt: skip
-    assert [(node["name"], node["state"], node["is_here"]) for node in found["nodes"]] == [("n1", "online", True), ("n2", "online", False)]
+    }
+    assert [(node["name"], node["state"], node["is_here"]) for node in found["nodes"]] == [
+        ("n1", "online", True),
+        ("n2", "online", False),
+    ]
     assert [(each["id"], each["state"], each["places"]) for each in found["resources"]] == [
-        ("web", "running", [{"node": "n1", "role": "Started"}]), ("db", "running", [{"node": "n1", "role": "Started"}]),
-    ]  # fmt: skip
-    assert found["is_idle"] and found["is_quorate"] and found["incidents"] == [] and answer.headers["etag"] == f'"{found["etag"]}"'
+        ("web", "running", [{"node": "n1", "role": "Started"}]),
+        ("db", "running", [{"node": "n1", "role": "Started"}]),
+    ]
+    assert (
+        found["is_idle"]
+        and found["is_quorate"]
+        and found["incidents"] == []
+        and answer.headers["etag"] == f'"{found["etag"]}"'
+    )
 
 
 @pytest.mark.parametrize(
@@ -85,7 +97,10 @@ def test_the_status_of_a_cluster_that_works(tmp_path: Path) -> None:
         ("/nodes", lambda found: [each["id"] for each in found] == [1, 2]),
         ("/nodes/n2", lambda found: found["name"] == "n2"),
         ("/resources/web", lambda found: found["agent"] == "ocf:pacemaker:Dummy"),
-        ("/resources/web/why", lambda found: found["text"]["text"] == "web runs on n1 and stays there" and len(found["nodes"]) == 2),
+        (
+            "/resources/web/why",
+            lambda found: found["text"]["text"] == "web runs on n1 and stays there" and len(found["nodes"]) == 2,
+        ),
         ("/links", lambda found: found == []),
         ("/arbiters", lambda found: [(each["name"], each["state"]) for each in found] == [("person", "free")]),
         ("/fencing", lambda found: found == []),
@@ -98,7 +113,9 @@ def test_each_part_has_an_address(tmp_path: Path, path: str, check: Callable[[An
     assert answer.status == 200 and check(answer.json), answer.text
 
 
-@pytest.mark.parametrize("path", ["/nodes/n9", "/resources/x%3Cb%3E", "/resources/nothing/why", "/incidents/none", "/nodes/n1/x"])
+@pytest.mark.parametrize(
+    "path", ["/nodes/n9", "/resources/x%3Cb%3E", "/resources/nothing/why", "/incidents/none", "/nodes/n1/x"]
+)
 def test_what_does_not_exist(tmp_path: Path, path: str) -> None:
     answer = get(cluster(2), tmp_path, path)
     assert answer.status == 404
@@ -109,7 +126,9 @@ def test_a_reader_asks_again_only_for_news(tmp_path: Path) -> None:
 
     async def work(found: LiveCluster) -> None:
         first = await asked(app(found), "GET", "/api/v1/status")
-        same = await asked(app(found), "GET", "/api/v1/status", headers={"If-None-Match": f'"x", W/{first.headers["etag"]}'})
+        same = await asked(
+            app(found), "GET", "/api/v1/status", headers={"If-None-Match": f'"x", W/{first.headers["etag"]}'}
+        )
         assert same.status == 304 and same.body == b""
         standing.ran("web", "n1", "monitor", rc=1)
         await asyncio.sleep(0.3)
@@ -141,13 +160,24 @@ def test_access_lists_decide_what_a_user_sees(tmp_path: Path) -> None:
     assert b"s3cret" not in whole.body and b'name="passwd" value="******"' in whole.body
     assert whole.headers["content-type"] == "application/xml"
     part = get(standing, tmp_path, "/configuration", Visitor(user="webmaster"), accept="application/json")
-    assert "web" in part.text and '"db"' not in part.text and "s3cret" not in part.text and json.loads(part.text)["name"] == "cib"
+    assert (
+        "web" in part.text
+        and '"db"' not in part.text
+        and "s3cret" not in part.text
+        and json.loads(part.text)["name"] == "cib"
+    )
     assert [each["id"] for each in get(standing, tmp_path, "/resources", Visitor(user="webmaster")).json] == ["web"]
-    assert get(standing, tmp_path, "/status", Visitor(user="webmaster")).json["verdict"]["code"] == "cluster.nodes-hidden"
+    assert (
+        get(standing, tmp_path, "/status", Visitor(user="webmaster")).json["verdict"]["code"] == "cluster.nodes-hidden"
+    )
     assert get(standing, tmp_path, "/arbiters", Visitor(user="guest")).json == []
     for who in (Visitor(user="stranger"), Visitor(user="")):
         refused = get(standing, tmp_path, "/status", who)
-        assert refused.status == 403 and refused.headers["content-type"] == "application/problem+json" and refused.json["rc"] == 4
+        assert (
+            refused.status == 403
+            and refused.headers["content-type"] == "application/problem+json"
+            and refused.json["rc"] == 4
+        )
 
 
 def test_many_questions_for_reasons_do_not_hold_up_an_act(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -24,8 +24,13 @@ def said(function: str) -> Iterator[tuple[str, set[str]]]:
     part = f"{FUNCTIONS[function]}."
     for path in (path for source in SOURCES for path in sorted(source.rglob("*.py"))):
         tree = ast.parse(path.read_text())
-        values = {target.id: each.value for each in ast.walk(tree) if isinstance(each, ast.Assign)
-                  for target in each.targets if isinstance(target, ast.Name) and target.id == "code"}  # fmt: skip
+        values = {
+            target.id: each.value
+            for each in ast.walk(tree)
+            if isinstance(each, ast.Assign)
+            for target in each.targets
+            if isinstance(target, ast.Name) and target.id == "code"
+        }
         for node in ast.walk(tree):
             if not (isinstance(node, ast.Call) and isinstance(node.func, ast.Name)):
                 continue

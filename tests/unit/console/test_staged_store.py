@@ -29,8 +29,10 @@ def test_a_staged_change_is_there_after_a_restart(tmp_path: Path) -> None:
     async def work() -> None:
         async with live(standing, tmp_path, store=StagedStore(path)) as found:
             given = await found.configuration(ROOT)
-            kept, dropped = [await found.stage(ROOT, given.replace(b'id="db" class', b'id="db" description="%s" class' % text))
-                             for text in (b"x", b"y")]  # fmt: skip
+            kept, dropped = [
+                await found.stage(ROOT, given.replace(b'id="db" class', b'id="db" description="%s" class' % text))
+                for text in (b"x", b"y")
+            ]
             await found.drop(ROOT, dropped.id)
         (tmp_path / "again").mkdir()
         async with live(standing, tmp_path / "again", store=StagedStore(path)) as again:

@@ -108,7 +108,9 @@ def test_one_person_has_so_much_waiting_and_no_more(monkeypatch: pytest.MonkeyPa
     monkeypatch.setattr(module, "WAITING_MAX", 2)
 
     async def work(workers: Workers) -> None:
-        busy = [asyncio.ensure_future(workers.do(workers.documents, "anna", endless, str(tmp_path / "a"))) for _ in range(2)]
+        busy = [
+            asyncio.ensure_future(workers.do(workers.documents, "anna", endless, str(tmp_path / "a"))) for _ in range(2)
+        ]
         await asyncio.sleep(0)
         with pytest.raises(Refused, match="Too many"):
             await workers.do(workers.documents, "anna", len, "")
@@ -131,7 +133,9 @@ def test_acts_and_staged_changes_are_worked_out_there(tmp_path: Path) -> None:
             with pytest.raises(Refused, match="has this configuration already"):
                 await found.stage(ROOT, given)
             with pytest.raises(Refused) as caught:
-                await found.stage(Visitor("guest", "configure"), given.replace(b'id="db" class', b'id="db" description="y" class'))
+                await found.stage(
+                    Visitor("guest", "configure"), given.replace(b'id="db" class', b'id="db" description="y" class')
+                )
             assert caught.value.status == 403
             assert (await found.commit(ROOT, change.id, etag=change.effects.etag)).text.code == "effects.done"
 

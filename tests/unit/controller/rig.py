@@ -78,8 +78,6 @@ class ControllerRig(Rig):
         stored = ev.StoredState(promised=0, position=entries.Position(0, 0), cib=None)
         self.give(ev.Started(boot_id="boot-1", incarnation=7, stored=stored, wall=WALL))
 
-    # ---- driving ----------------------------------------------------------------------------------------------------
-
     @property
     def moment(self) -> ClusterMoment:
         return ClusterMoment(self.now, WALL, self.state, "n{}".format)
@@ -128,7 +126,12 @@ class ControllerRig(Rig):
             return [ev.EntryLost(entry=entry, cause=outcome.message)] if mine else []
         return [
             ev.Applied(
-                entry=entry, view_index=self._index, mine=mine, rc=outcome.rc, message=outcome.message, changed=outcome.changed
+                entry=entry,
+                view_index=self._index,
+                mine=mine,
+                rc=outcome.rc,
+                message=outcome.message,
+                changed=outcome.changed,
             ),
             ev.Committed(entry=entry, view_index=self._index, mine=mine),
         ]
@@ -186,8 +189,6 @@ class ControllerRig(Rig):
         self.presence(n1="online", n2="online", n3="online")
         return self.situation()
 
-    # ---- looking ----------------------------------------------------------------------------------------------------
-
     def runs(self) -> list[int]:
         """Keys of the scheduler's runs asked for."""
         return [effect.key for effect in self.all_of(fx.RunScheduler)]
@@ -197,8 +198,6 @@ class ControllerRig(Rig):
 
     def agents(self) -> list[fx.RunFenceAgent]:
         return self.all_of(fx.RunFenceAgent)
-
-    # ---- answering --------------------------------------------------------------------------------------------------
 
     def schedule(self, *synapses: Synapse, **options: object) -> list[fx.Effect]:
         """Answer the last run of the scheduler."""
@@ -239,9 +238,6 @@ def result_of(request: entries.ActionRequest, rc: int = 0, status: int = 0) -> e
         started_at=WALL,
         changed_at=WALL,
     )
-
-
-# ---- graphs ---------------------------------------------------------------------------------------------------------
 
 
 def synapse(action: Action, *after: int, priority: int = 0) -> Synapse:

@@ -11,8 +11,6 @@ from tests.build import device
 
 from .rig import RIGHTS, ControllerRig, active, change, cib_with, fencing, operation, synapse
 
-# ---- patience -------------------------------------------------------------------------------------------------------
-
 
 def test_while_a_manager_is_in_its_grace_nothing_moves() -> None:
     rig = active()
@@ -106,9 +104,6 @@ def test_patience_ends_when_all_are_there() -> None:
     assert [request.operation for request in rig.requests()] == ["start"]
 
 
-# ---- fencing switched off -------------------------------------------------------------------------------------------
-
-
 def test_without_fencing_the_absent_lapse_with_a_warning() -> None:
     rig = active(cib_with({"stonith-enabled": "false"}))
     rig.presence(n3="lost")
@@ -158,9 +153,6 @@ def test_without_fencing_unseen_nodes_get_their_time() -> None:
     rig.wait(21_000)
     assert isinstance(rig.logged[0], entries.PeerLapsed)
     assert rig.runs() == [1]
-
-
-# ---- fencing --------------------------------------------------------------------------------------------------------
 
 
 def test_starts_wait_for_the_fencing() -> None:

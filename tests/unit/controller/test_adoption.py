@@ -19,8 +19,6 @@ from .rig import (
     synapse,
 )
 
-# ---- what is under way when a graph is made --------------------------------------------------------------------------
-
 
 def slow_start() -> ControllerRig:
     """`slow` is being started on n1, and something else has changed."""
@@ -54,7 +52,10 @@ def test_a_new_plan_waits_for_what_is_looked_for_but_not_for_ever() -> None:
     """By a plan that does not know of it yet, the services that need it would be stopped."""
     rig = ControllerRig()
     rig.all_online()
-    probes = [operation(number, "monitor", name, "n1", CRM_meta_op_target_rc="7") for number, name in enumerate(("volumes", "other"), 1)]
+    probes = [
+        operation(number, "monitor", name, "n1", CRM_meta_op_target_rc="7")
+        for number, name in enumerate(("volumes", "other"), 1)
+    ]
     rig.schedule(*[synapse(probe) for probe in probes])
     volumes, other = rig.requests()
     rig.result(other.key, rc=0)
@@ -92,12 +93,16 @@ def test_a_graph_that_does_not_know_of_what_has_ended_begins_nothing() -> None:
     """The guest has moved from n1 to n3 while the scheduler ran. By its graph it would move from n1 to n2."""
     rig = ControllerRig()
     rig.all_online()
-    rig.schedule(synapse(operation(1, "migrate_to", "vm", "n1", CRM_meta_migrate_source="n1", CRM_meta_migrate_target="n3")))
+    rig.schedule(
+        synapse(operation(1, "migrate_to", "vm", "n1", CRM_meta_migrate_source="n1", CRM_meta_migrate_target="n3"))
+    )
     rig.foreign(change())
     rig.wait(1_000)
     assert rig.runs() == [1, 2]
     rig.result(rig.requests()[0].key)
-    rig.schedule(synapse(operation(1, "migrate_to", "vm", "n1", CRM_meta_migrate_source="n1", CRM_meta_migrate_target="n2")))
+    rig.schedule(
+        synapse(operation(1, "migrate_to", "vm", "n1", CRM_meta_migrate_source="n1", CRM_meta_migrate_target="n2"))
+    )
     assert len(rig.requests()) == 1
     assert rig.runs() == [1, 2, 3]
 
@@ -126,7 +131,10 @@ def test_nothing_overtakes_what_the_graph_has_no_use_for() -> None:
     rig.wait(1_000)
     graph = (synapse(operation(1, "stop", "slow", "n1")), synapse(operation(2, "start", "slow", "n2"), 1))
     rig.schedule(*graph, synapse(operation(3, "start", "other", "n1")))
-    assert [(request.resource, request.operation) for request in rig.requests()] == [("slow", "start"), ("other", "start")]
+    assert [(request.resource, request.operation) for request in rig.requests()] == [
+        ("slow", "start"),
+        ("other", "start"),
+    ]
     assert not rig.controller.is_idle
     rig.result(rig.requests()[0].key)
     rig.wait(1_000)
@@ -178,13 +186,12 @@ def test_a_migration_to_another_node_is_another_one() -> None:
     assert rig.runs() == [1, 2, 3]
 
 
-# ---- losses ----------------------------------------------------------------------------------------------------------
-
-
 def test_a_remote_node_that_is_connected_while_the_scheduler_runs_is_looked_into() -> None:
     rig = ControllerRig()
     rig.all_online()
-    start = msgspec.structs.replace(operation(1, "start", "far", "n1"), resource_provider="pacemaker", resource_type="remote")
+    start = msgspec.structs.replace(
+        operation(1, "start", "far", "n1"), resource_provider="pacemaker", resource_type="remote"
+    )
     rig.schedule(synapse(start))
     rig.presence(n3="lost")
     rig.situation()

@@ -20,8 +20,6 @@ from .rig import (
     synapse,
 )
 
-# ---- when it schedules -----------------------------------------------------------------------------------------------
-
 
 def test_a_new_dc_schedules_at_once() -> None:
     rig = ControllerRig()
@@ -80,7 +78,9 @@ def test_a_warning_is_told_when_it_is_new() -> None:
         rig.foreign(change())
         rig.give(ev.Scheduled(key=rig.runs()[-1], graph=Graph(synapses=()), messages=messages))
         rig.wait(1000)
-    told = [effect.fields["text"] for effect in rig.effects if isinstance(effect, fx.Report) and effect.code == "scheduler"]
+    told = [
+        effect.fields["text"] for effect in rig.effects if isinstance(effect, fx.Report) and effect.code == "scheduler"
+    ]
     assert told == ["a", "b", "a"]
 
 
@@ -184,9 +184,6 @@ def test_a_stale_answer_is_ignored() -> None:
     rig = active()
     rig.give(ev.Scheduled(key=1, graph=Graph(synapses=(synapse(operation(1, "start", "a", "n1")),))))
     assert rig.requests() == []
-
-
-# ---- losses ----------------------------------------------------------------------------------------------------------
 
 
 def test_options_are_read_from_the_configuration() -> None:

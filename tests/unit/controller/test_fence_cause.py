@@ -20,7 +20,12 @@ DEVICE = '<primitive id="f" class="stonith" type="fence_test"/>'
 
 
 def fenced(root: etree._Element) -> tuple[Action, ReplicatedState]:
-    (action,) = (each for synapse in schedule(root, NOW).graph.synapses for each in synapse.actions if each.operation == "stonith")
+    (action,) = (
+        each
+        for synapse in schedule(root, NOW).graph.synapses
+        for each in synapse.actions
+        if each.operation == "stonith"
+    )
     return action, ReplicatedState(cib=Cib.parse(etree.tostring(root)))
 
 
@@ -48,7 +53,10 @@ def with_failed(*operations: tuple[str, int, int], inner: str = "", **values: st
         ({"exit_reason": "umount: /data: target is busy"}, "exit code 1; umount: /data: target is busy"),
         ({}, "exit code 1"),
         ({"exit_reason": "exit code 150; no such unit"}, "exit code 150; no such unit"),
-        ({"op_status": "2", "exit_reason": "Resource agent did not complete within 20s"}, "Resource agent did not complete within 20s"),
+        (
+            {"op_status": "2", "exit_reason": "Resource agent did not complete within 20s"},
+            "Resource agent did not complete within 20s",
+        ),
         ({"op_status": "2"}, "timed out"),
     ],
 )

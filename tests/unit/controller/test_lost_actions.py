@@ -172,9 +172,19 @@ def test_the_dc_that_loses_its_office_forgets() -> None:
 
 def probe(node: str) -> entries.ActionRequest:
     return entries.ActionRequest(
-        key=f"3:1:7:n1-{node}", node=node, executor="n2", resource="web", agent_class="ocf", provider="heartbeat", agent="Dummy",
-        operation="monitor", interval_ms=0, timeout_ms=20_000, target_rc=7, parameters={},
-    )  # fmt: skip
+        key=f"3:1:7:n1-{node}",
+        node=node,
+        executor="n2",
+        resource="web",
+        agent_class="ocf",
+        provider="heartbeat",
+        agent="Dummy",
+        operation="monitor",
+        interval_ms=0,
+        timeout_ms=20_000,
+        target_rc=7,
+        parameters={},
+    )
 
 
 @pytest.mark.parametrize(("node", "is_met"), [("far", False), ("edge", True)])

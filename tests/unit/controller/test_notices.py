@@ -13,17 +13,35 @@ from quorate.model import entries
 from .rig import ControllerRig, change, operation, result_of, synapse
 
 EVERYBODY = {
-    "notify": "true", "globally_unique": "false", "notify_active_resource": "s:0 s:1", "notify_active_uname": "n2 n3",
-    "notify_promote_resource": "s:0", "notify_promote_uname": "n2", "notify_start_resource": " ", "notify_start_uname": " ",
-    "notify_stop_resource": " ", "notify_stop_uname": " ",
-}  # fmt: skip
+    "notify": "true",
+    "globally_unique": "false",
+    "notify_active_resource": "s:0 s:1",
+    "notify_active_uname": "n2 n3",
+    "notify_promote_resource": "s:0",
+    "notify_promote_uname": "n2",
+    "notify_start_resource": " ",
+    "notify_start_uname": " ",
+    "notify_stop_resource": " ",
+    "notify_stop_uname": " ",
+}
 
 
 def request(what: str, node: str, key: str = "1:1:0:former", **meta: str) -> entries.ActionRequest:
     return entries.ActionRequest(
-        key=key, node=node, executor=node, resource="s", agent_class="ocf", provider="heartbeat", agent="Dummy", operation=what,
-        interval_ms=0, timeout_ms=20_000, target_rc=0, parameters={"ip": "10.0.0.1"}, meta=EVERYBODY | meta,
-    )  # fmt: skip
+        key=key,
+        node=node,
+        executor=node,
+        resource="s",
+        agent_class="ocf",
+        provider="heartbeat",
+        agent="Dummy",
+        operation=what,
+        interval_ms=0,
+        timeout_ms=20_000,
+        target_rc=0,
+        parameters={"ip": "10.0.0.1"},
+        meta=EVERYBODY | meta,
+    )
 
 
 def came_to_pass(*results: tuple[str, str, int]) -> ControllerRig:
@@ -94,7 +112,9 @@ def test_a_transition_that_is_given_up_owes_its_news() -> None:
     rig.all_online()
     meta = {f"CRM_meta_{name}": value for name, value in EVERYBODY.items()}
     slow = synapse(operation(2, "start", "slow", "n1"))
-    rig.schedule(synapse(operation(1, "promote", "s", "n2", **meta)), slow, synapse(operation(3, "notify", "s", "n3"), 1, 2))
+    rig.schedule(
+        synapse(operation(1, "promote", "s", "n2", **meta)), slow, synapse(operation(3, "notify", "s", "n3"), 1, 2)
+    )
     rig.result(rig.requests()[0].key)
     rig.foreign(change())
     rig.wait(1_000)
@@ -205,13 +225,20 @@ def demoted(**meta: str) -> ControllerRig:
     rig = ControllerRig()
     rig.all_online()
     known = EVERYBODY | {
-        "notify_active_resource": "s:0 s:1 s:2", "notify_active_uname": "n1 n2 n3", "notify_promoted_resource": "s:1 s:2",
-        "notify_promoted_uname": "n2 n3", "notify_demote_resource": "s:2", "notify_demote_uname": "n3",
-        "notify_promote_resource": " ", "notify_promote_uname": " ",
-    }  # fmt: skip
+        "notify_active_resource": "s:0 s:1 s:2",
+        "notify_active_uname": "n1 n2 n3",
+        "notify_promoted_resource": "s:1 s:2",
+        "notify_promoted_uname": "n2 n3",
+        "notify_demote_resource": "s:2",
+        "notify_demote_uname": "n3",
+        "notify_promote_resource": " ",
+        "notify_promote_uname": " ",
+    }
     attributes = {f"CRM_meta_{name}": value for name, value in (known | meta).items()}
     after = {"CRM_meta_notify_type": "post", "CRM_meta_notify_operation": "demote"}
-    news = [synapse(operation(number, "notify", "s", f"n{number - 1}", **attributes, **after), 1) for number in (2, 3, 4)]
+    news = [
+        synapse(operation(number, "notify", "s", f"n{number - 1}", **attributes, **after), 1) for number in (2, 3, 4)
+    ]
     watch = synapse(operation(5, "monitor", "s", "n3", CRM_meta_interval="10000"), 1)
     rig.schedule(synapse(operation(1, "demote", "s", "n3", **attributes)), *news, watch)
     rig.result(rig.requests()[0].key)

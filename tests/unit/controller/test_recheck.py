@@ -11,7 +11,9 @@ WALL = 1_700_000_000
 def looks(recheck: Recheck, wall_at: dict[int, int], until: int = 4_000) -> int | None:
     """The second in which it is due; `wall_at`: by how much the clock is ahead from a second on."""
     now = 0
-    while (at := recheck.next_look(now, WALL + now // SECOND + ahead(wall_at, now))) is not None and at < until * SECOND:
+    while (
+        at := recheck.next_look(now, WALL + now // SECOND + ahead(wall_at, now))
+    ) is not None and at < until * SECOND:
         assert at > now
         now = at
         if recheck.is_due(now, WALL + now // SECOND + ahead(wall_at, now)):

@@ -89,9 +89,6 @@ def test_without_patience_it_is_fenced_at_once() -> None:
     assert is_fenced(rig)
 
 
-# ---- a lost node whose fencing is held back ---------------------------------------------------------------------------
-
-
 def lost() -> ControllerRig:
     rig = active(cib_with(resources=RESOURCES))
     rig.presence(n3="lost")
@@ -148,9 +145,19 @@ def test_an_order_for_a_former_boot_changes_nothing() -> None:
     """It is still being carried out, and what now runs there may go on."""
     rig = lost()
     former = entries.FenceRequest(
-        id="late", target="n3", boot_id="former", action="reboot", origin="n1", client="c", executor="n2", devices=(), timeout_ms=1_000,
-        delay_ms=0, cause="lost", at=1,
-    )  # fmt: skip
+        id="late",
+        target="n3",
+        boot_id="former",
+        action="reboot",
+        origin="n1",
+        client="c",
+        executor="n2",
+        devices=(),
+        timeout_ms=1_000,
+        delay_ms=0,
+        cause="lost",
+        at=1,
+    )
     rig.state.fences["late"] = FenceState(request=former)
     rig.situation(postponed=("n3",))
     assert is_awaited(rig)

@@ -68,7 +68,9 @@ def test_no_more_actions_run_at_once_than_the_batch_limit() -> None:
     assert len(rig.requests()) == 3
 
 
-@pytest.mark.parametrize(("options", "limit"), [({}, 64), ({"node-action-limit": "2"}, 2), ({"node-action-limit": "999"}, 64)])
+@pytest.mark.parametrize(
+    ("options", "limit"), [({}, 64), ({"node-action-limit": "2"}, 2), ({"node-action-limit": "999"}, 64)]
+)
 def test_a_node_is_given_no_more_than_it_runs_at_once(options: dict[str, str], limit: int) -> None:
     """What waits in the executor's queue would be taken for an action without an answer."""
     rig = ControllerRig(cib_with(options))

@@ -77,7 +77,9 @@ def test_a_link_with_other_addresses_goes_and_comes_while_another_stays() -> Non
 @pytest.mark.parametrize("following", [with_links(moved(NET0), moved(NET1)), with_links(moved(NET0))])
 def test_without_another_link_it_waits_for_the_next_start(following: Settings) -> None:
     made = plan(FILE, parsed(), following)
-    assert made.steps == () and made.problem == say("conf.link-moved", links=tuple(link.name for link in following.links))
+    assert made.steps == () and made.problem == say(
+        "conf.link-moved", links=tuple(link.name for link in following.links)
+    )
     assert corosync_conf.check(made.final, following) == []
 
 
@@ -108,7 +110,9 @@ def test_the_times_of_an_earlier_version_are_corrected(token_ms: int, links: int
     chosen = parsed(token_ms, links)
     text = corrected(former(token_ms, links), chosen)
     assert {each.what.code for each in corosync_conf.check(text, chosen)} <= {"conf.switched-off"}
-    assert "link_mode: active" in text and "model: net" in text and "# of the house" in text and text.count(" token:") == 1
+    assert (
+        "link_mode: active" in text and "model: net" in text and "# of the house" in text and text.count(" token:") == 1
+    )
     assert corrected(text, chosen) == text
     assert plan(former(token_ms, links), chosen, chosen).final == text, "and with the next change of the settings"
 
@@ -149,7 +153,9 @@ def test_corosync_is_found_where_its_sockets_are_files(place: str) -> None:
 
 def pair(quorum: Quorum) -> Settings:
     whole = parsed()
-    links = tuple(msgspec.structs.replace(each, addresses={name: each.addresses[name] for name in "ab"}) for each in (NET0, NET1))
+    links = tuple(
+        msgspec.structs.replace(each, addresses={name: each.addresses[name] for name in "ab"}) for each in (NET0, NET1)
+    )
     return msgspec.structs.replace(whole, nodes=whole.nodes[:2], links=links, quorum=quorum)
 
 

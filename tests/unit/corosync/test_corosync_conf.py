@@ -56,7 +56,9 @@ def codes(text: str) -> list[str]:
 @pytest.mark.parametrize("token_ms", [200, 1000, 30_000])
 def test_what_is_written_is_sound(token_ms: int) -> None:
     text = corosync_conf.write(parsed(token_ms))
-    assert [each.what.code for each in corosync_conf.check(text, parsed(token_ms))] == (["conf.switched-off"] if token_ms < 1000 else [])
+    assert [each.what.code for each in corosync_conf.check(text, parsed(token_ms))] == (
+        ["conf.switched-off"] if token_ms < 1000 else []
+    )
     assert corosync_conf.check(corosync_conf.write(parsed(token_ms, links=1)), parsed(token_ms, links=1)) == []
     token, consensus = corosync_conf.effective_times(corosync_conf.parse(text, ""))
     assert token + consensus == token_ms and consensus * 10 >= token * 12
@@ -160,7 +162,9 @@ def test_corosyncs_own_defaults_are_slow_not_wrong() -> None:
     assert "a peer is lost after 8030 ms only" in found(text, "warning")[0]
     for key in ("knet_ping_interval: 200", "knet_ping_timeout: 700", "knet_pong_count: 2"):
         text = text.replace(f"        {key}\n", "")
-    assert codes(text) == ["conf.token-long", "conf.link-shaky", "conf.link-shaky"], "asked every 1000 ms, and given up after 1825"
+    assert codes(text) == ["conf.token-long", "conf.link-shaky", "conf.link-shaky"], (
+        "asked every 1000 ms, and given up after 1825"
+    )
 
 
 def test_what_corosync_cannot_do_is_refused() -> None:
@@ -178,8 +182,12 @@ def test_garbage_is_one_clear_fault(text: str) -> None:
 
 def test_the_key_is_private_and_long_enough() -> None:
     assert corosync_conf.key_problem(256, 0o400, 0) == ""
-    assert corosync_conf.key_problem(256, 0o644, 0) == with_remedy(say("conf.key-open", mode="0644"), say("conf.close-key"))
-    assert corosync_conf.key_problem(256, 0o400, 1000) == with_remedy(say("conf.key-of-other", owner=1000), say("conf.own-key"))
+    assert corosync_conf.key_problem(256, 0o644, 0) == with_remedy(
+        say("conf.key-open", mode="0644"), say("conf.close-key")
+    )
+    assert corosync_conf.key_problem(256, 0o400, 1000) == with_remedy(
+        say("conf.key-of-other", owner=1000), say("conf.own-key")
+    )
     short = say("conf.key-length", size=20, least=128, most=4096)
     assert corosync_conf.key_problem(20, 0o400, 0) == with_remedy(short, say("conf.make-key"))
 

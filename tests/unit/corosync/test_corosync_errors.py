@@ -9,7 +9,14 @@ from quorate.host.engine.adapters.corosync import CorosyncError
 
 @pytest.mark.parametrize(
     ("code", "said"),
-    [(13, "name too long"), (19, "not supported"), (20, "bad operation"), (26, "too big"), (30, "too many groups"), (29, "error 29")],
+    [
+        (13, "name too long"),
+        (19, "not supported"),
+        (20, "bad operation"),
+        (26, "too big"),
+        (30, "too many groups"),
+        (29, "error 29"),
+    ],
 )
 def test_a_number_has_its_word(code: int, said: str) -> None:
     assert str(CorosyncError("cpg_join", code)) == f"cpg_join: {said}"

@@ -43,7 +43,9 @@ class One:
         return self.said()[before:]
 
     def said(self) -> list[str]:
-        return [line for line in self.log.read_text().splitlines() if "peer-missing" in line] if self.log.exists() else []
+        return (
+            [line for line in self.log.read_text().splitlines() if "peer-missing" in line] if self.log.exists() else []
+        )
 
 
 @pytest.fixture

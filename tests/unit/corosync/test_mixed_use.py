@@ -73,12 +73,16 @@ def test_a_running_corosync_is_judged_by_its_map(changed: dict[str, str | int], 
     assert [each.code for each in corosync_conf.running_faults({**SOUND, **changed}, SETTINGS)] == codes
 
 
-def test_what_a_running_corosync_cannot_take_waits_for_its_next_start(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_what_a_running_corosync_cannot_take_waits_for_its_next_start(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Told by a thread that has little memory of its own."""
     conf = tmp_path / "corosync.conf"
     monkeypatch.setenv("COROSYNC_MAIN_CONFIG_FILE", str(conf))
     conf.write_text(corosync_conf.write(SETTINGS))
-    links = tuple(msgspec.structs.replace(link, port=6000 + link.number) for link in SETTINGS.links if isinstance(link, UdpLink))
+    links = tuple(
+        msgspec.structs.replace(link, port=6000 + link.number) for link in SETTINGS.links if isinstance(link, UdpLink)
+    )
     change = corosync_process.Reconfiguration(SETTINGS, msgspec.structs.replace(SETTINGS, links=links), runs=True)
     former = threading.stack_size(corosync.STACK_BYTES)
     try:
@@ -86,7 +90,10 @@ def test_what_a_running_corosync_cannot_take_waits_for_its_next_start(tmp_path: 
     finally:
         threading.stack_size(former)
     change.join()
-    assert change.problem.startswith("Corosync cannot give link ") and "mcastport: 6000" in corosync_process.next_path(conf).read_text()
+    assert (
+        change.problem.startswith("Corosync cannot give link ")
+        and "mcastport: 6000" in corosync_process.next_path(conf).read_text()
+    )
 
 
 def test_the_digest_parts_nodes_of_different_engines() -> None:

@@ -35,7 +35,9 @@ def write(place: Path, *more: str) -> Result:
 
 def errors(place: Path) -> list[str]:
     settings = Settings.parse((place / "quorate.toml").read_text(), "quorate.toml")
-    return [in_words(found.whole) for found in examine(settings) if found.fatal and found.reason != "machine.no-corosync"]
+    return [
+        in_words(found.whole) for found in examine(settings) if found.fatal and found.reason != "machine.no-corosync"
+    ]
 
 
 def test_file_and_key_are_written_and_fit(place: Path) -> None:
@@ -107,7 +109,9 @@ def test_a_serial_line_is_refused(place: Path) -> None:
 
 
 @pytest.mark.parametrize("runs", [False, True])
-def test_times_of_an_earlier_version_are_corrected_before_corosync_starts(place: Path, monkeypatch: pytest.MonkeyPatch, runs: bool) -> None:
+def test_times_of_an_earlier_version_are_corrected_before_corosync_starts(
+    place: Path, monkeypatch: pytest.MonkeyPatch, runs: bool
+) -> None:
     write(place)
     settings = Settings.parse((place / "quorate.toml").read_text(), "quorate.toml")
     conf = place / "corosync.conf"
@@ -121,10 +125,14 @@ def test_times_of_an_earlier_version_are_corrected_before_corosync_starts(place:
     if runs:
         assert conf.read_text() == former and warnings == ["conf.link-shaky", "conf.link-shaky"]
     else:
-        assert "knet_ping_timeout: 700" in conf.read_text() and "_timeout: 250" not in conf.read_text() and warnings == []
+        assert (
+            "knet_ping_timeout: 700" in conf.read_text() and "_timeout: 250" not in conf.read_text() and warnings == []
+        )
 
 
-def test_corosync_finds_the_directories_that_only_its_unit_makes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_corosync_finds_the_directories_that_only_its_unit_makes(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     wanted = (tmp_path / "lib/corosync", tmp_path / "log/corosync")
     monkeypatch.setattr(corosync_process, "DIRECTORIES", wanted)
     monkeypatch.setattr(locations, "corosync_runs", lambda: False)
@@ -140,7 +148,9 @@ def test_corosync_finds_the_directories_that_only_its_unit_makes(tmp_path: Path,
 
 
 @pytest.mark.parametrize("answer", ["", "Could not reload", "read-only"])
-def test_a_running_corosync_gets_better_times_and_nothing_hangs_on_it(place: Path, monkeypatch: pytest.MonkeyPatch, answer: str) -> None:
+def test_a_running_corosync_gets_better_times_and_nothing_hangs_on_it(
+    place: Path, monkeypatch: pytest.MonkeyPatch, answer: str
+) -> None:
     write(place)
     settings = Settings.parse((place / "quorate.toml").read_text(), "quorate.toml")
     conf = place / "corosync.conf"
@@ -156,7 +166,9 @@ def test_a_running_corosync_gets_better_times_and_nothing_hangs_on_it(place: Pat
 
 
 @pytest.mark.parametrize("answer", ["", "not now"])
-def test_a_link_to_corosyncs_file_stays_one_and_its_rights_stay(place: Path, monkeypatch: pytest.MonkeyPatch, answer: str) -> None:
+def test_a_link_to_corosyncs_file_stays_one_and_its_rights_stay(
+    place: Path, monkeypatch: pytest.MonkeyPatch, answer: str
+) -> None:
     """Some keep the files of /etc elsewhere. A change there must reach what they keep, also one that waits for the next start."""
     write(place)
     settings = Settings.parse((place / "quorate.toml").read_text(), "quorate.toml")

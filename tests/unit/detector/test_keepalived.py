@@ -104,7 +104,9 @@ def test_a_mistake_in_an_included_file_names_that_file() -> None:
 
 def test_an_include_that_cannot_be_followed_is_told() -> None:
     def problems(text: str, include: Include | None = included) -> list[str]:
-        return [in_words(problem.what).partition(":")[0] for problem in parse(text, file="top", include=include).problems]
+        return [
+            in_words(problem.what).partition(":")[0] for problem in parse(text, file="top", include=include).problems
+        ]
 
     assert problems("include circle") == ["circle is nested too deeply"]
     assert problems("include x.conf") == ["x.conf is not here"] and problems("include x/*.conf") == []
@@ -167,8 +169,13 @@ def test_who_should_hold_an_address_has_the_highest_priority() -> None:
 
 @pytest.mark.parametrize(
     ("state", "keeps", "primary"),
-    [("BACKUP", "nopreempt", ""), ("BACKUP", "preempt_delay 60", ""), ("BACKUP", "preempt_delay 0", "n1"), ("MASTER", "nopreempt", "n1")],
-)  # fmt: skip
+    [
+        ("BACKUP", "nopreempt", ""),
+        ("BACKUP", "preempt_delay 60", ""),
+        ("BACKUP", "preempt_delay 0", "n1"),
+        ("MASTER", "nopreempt", "n1"),
+    ],
+)
 def test_who_does_not_take_an_address_back_need_not_hold_it(state: str, keeps: str, primary: str) -> None:
     first = parse(FILE.replace("state MASTER", f"state {state}\n{keeps}"), "n1")
     assert primaries({"n1": first, "n2": parse(FILE, "n2")})["192.0.2.100"] == primary
@@ -186,9 +193,9 @@ def in_instance(*lines: str) -> KeepalivedConf:
         ('interface "eth0"#', "interface", "eth0"),
         (r"interface eth\#0", "interface", "eth#0"),
         ("priority 150#high\r", "priority", 150),
-        ("authentication{\nauth_type PASS\nauth_pass \"a#b!c\"\n}", "authentication", ("PASS", "a#b!c")),
+        ('authentication{\nauth_type PASS\nauth_pass "a#b!c"\n}', "authentication", ("PASS", "a#b!c")),
         ("authentication{\nauth_type PASS\nauth_pass it's\n}", "authentication", ("PASS", "it's")),
-        ('notify_master "/bin/sh -c \'echo } # {\'"\npriority 3', "priority", 3),
+        ("notify_master \"/bin/sh -c 'echo } # {'\"\npriority 3", "priority", 3),
         ('notify "/bin/x \\"#\\" y"\npriority 3', "priority", 3),
         ("virtual_ipaddress{\n192.0.2.1#VIP\n}", "addresses", ("192.0.2.1",)),
         ("state MASTER#main", "state", "MASTER"),
@@ -218,7 +225,10 @@ def test_what_keepalived_takes_otherwise_than_it_was_meant(lines: list[str], wha
 
 
 def test_a_file_from_another_editor() -> None:
-    assert parse("\ufeff! Configuration File for keepalived\r\n" + FILE.replace("\n", "\r\n"), "n1").instances[0].router_id == 51
+    assert (
+        parse("\ufeff! Configuration File for keepalived\r\n" + FILE.replace("\n", "\r\n"), "n1").instances[0].router_id
+        == 51
+    )
     marked = parse("\ufeffvrrp_instance a {\nvirtual_router_id 7\n}\n")
     assert marked.problems[0].what == say("vrrp.marked") and marked.instances == ()
     wide = parse(FILE.encode("utf-16").decode(errors="replace"))
@@ -227,7 +237,11 @@ def test_a_file_from_another_editor() -> None:
 
 def test_the_global_version_counts_for_instances_above_it() -> None:
     instance, settings = "vrrp_instance a {\nvirtual_router_id 7\n}\n", "global_defs {\nvrrp_version 3\n}\n"
-    assert [parse(text).instances[0].version for text in (settings + instance, instance + settings, instance)] == [3, 3, 2]
+    assert [parse(text).instances[0].version for text in (settings + instance, instance + settings, instance)] == [
+        3,
+        3,
+        2,
+    ]
 
 
 def test_a_space_that_is_none_is_named() -> None:
@@ -260,13 +274,22 @@ WEB = "$WEB= \\\nvrrp_instance web${ID} { \\\n virtual_router_id ${ID} \\\n virt
 def test_repeated_lines_make_the_instances_that_keepalived_makes(lines: str, ids: list[int]) -> None:
     read = parse(WEB + lines)
     assert read.problems == ()
-    assert [(each.name, each.router_id, each.addresses) for each in read.instances] == [(f"web{n}", n, (f"10.0.0.{n}",)) for n in ids]
+    assert [(each.name, each.router_id, each.addresses) for each in read.instances] == [
+        (f"web{n}", n, (f"10.0.0.{n}",)) for n in ids
+    ]
 
 
 def test_repeated_lines_inside_a_block_and_in_each_other() -> None:
     counted, listed = "~SEQ(A, 1, 2) ~SEQx(B, 0x9, 0xa) fd00::${A}:${B}", "~LST({X, Y}, {1,2}, {3,4}) 10.0.${X}.${Y}"
     read = in_instance("virtual_ipaddress {", counted, listed, "}")
-    assert read.instances[0].addresses[-6:] == ("fd00::1:9", "fd00::1:a", "fd00::2:9", "fd00::2:a", "10.0.1.2", "10.0.3.4")
+    assert read.instances[0].addresses[-6:] == (
+        "fd00::1:9",
+        "fd00::1:a",
+        "fd00::2:9",
+        "fd00::2:a",
+        "10.0.1.2",
+        "10.0.3.4",
+    )
 
 
 def test_repetitions_in_repetitions_have_an_end() -> None:

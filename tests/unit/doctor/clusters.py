@@ -102,7 +102,9 @@ def pair_cib(*resources: str, status: str = "", constraints: str = "", defaults:
     """Two nodes, of which n2 runs all services."""
     all_resources = "".join(resources)
     chosen = build.dashed({"priority_fencing_delay": "2s"} | options)
-    return build.cib(all_resources, constraints, options=chosen, sections=defaults, status=status + _serving(all_resources))
+    return build.cib(
+        all_resources, constraints, options=chosen, sections=defaults, status=status + _serving(all_resources)
+    )
 
 
 def started(name: str) -> str:
@@ -129,7 +131,9 @@ def status(**changes: object) -> protocol.StatusReply:
     links = tuple(
         protocol.LinkState(peer="n2", link=name, kind="udp", address="", up=True) for name in ("net0", "net1")
     )
-    whole = protocol.StatusReply(serial=0, node="n1", version="1", quorate=True, configuration_synced=True, nodes=nodes, links=links)
+    whole = protocol.StatusReply(
+        serial=0, node="n1", version="1", quorate=True, configuration_synced=True, nodes=nodes, links=links
+    )
     values = {name: getattr(whole, name) for name in whole.__struct_fields__} | changes
     return protocol.StatusReply(**values)
 

@@ -18,11 +18,18 @@ _GONE = ("down", "left")
 
 
 def said(
-    cib: Cib, presences: Sequence[str], *, fences: Sequence[protocol.FenceRecord] = (), arbiter: Arbiter | None = None, silent: bool = False
+    cib: Cib,
+    presences: Sequence[str],
+    *,
+    fences: Sequence[protocol.FenceRecord] = (),
+    arbiter: Arbiter | None = None,
+    silent: bool = False,
 ) -> protocol.StatusReply:
     """`presences`: of n1, n2, ... `fences`: begun after the last loss. `arbiter`: there is one, perhaps `silent`."""
     states = dict(enumerate(presences, 1))
-    nodes = WithArbiters(*([] if arbiter is None else [arbiter]), count=len(states), two_node=len(states) == 2 and arbiter is None)
+    nodes = WithArbiters(
+        *([] if arbiter is None else [arbiter]), count=len(states), two_node=len(states) == 2 and arbiter is None
+    )
     if silent and arbiter is not None:
         nodes.words = {(name, arbiter.name): Verdict.SILENT for name in nodes.managers}
     nodes.views(tuple(states))
@@ -53,11 +60,19 @@ def _load(nodes: WithArbiters, cib: Cib) -> None:
 def _fence(record: protocol.FenceRecord) -> FenceState:
     about: dict[str, Any] = {name: getattr(record, name) for name in ("id", "target", "action", "executor", "boot_id")}
     request = entries.FenceRequest(
-        **about, origin=record.origin, client=record.client, devices=(record.device,), timeout_ms=60_000, delay_ms=0, cause=record.cause,
+        **about,
+        origin=record.origin,
+        client=record.client,
+        devices=(record.device,),
+        timeout_ms=60_000,
+        delay_ms=0,
+        cause=record.cause,
         at=record.began_at,
-    )  # fmt: skip
+    )
     if record.state == "pending":
         return FenceState(request=request)
     is_off = record.state == "success"
-    result = entries.FenceResult(**about, device=record.device, confirmed=is_off, reason=record.reason, at=record.ended_at)
+    result = entries.FenceResult(
+        **about, device=record.device, confirmed=is_off, reason=record.reason, at=record.ended_at
+    )
     return FenceState(request=request, result=result)

@@ -19,10 +19,12 @@ NOW = AT + 60
 
 DUMMY = 'class="ocf" provider="pacemaker" type="Dummy"'
 DEVICE = 'class="stonith" type="fence_test"'
-STATES = {"online": build.ONLINE, "lost": build.LOST, "down": build.OFFLINE, "left": build.OFFLINE}  # by the words of `Presence`
-
-
-# ---- the configuration ----------------------------------------------------------------------------------------------
+STATES = {
+    "online": build.ONLINE,
+    "lost": build.LOST,
+    "down": build.OFFLINE,
+    "left": build.OFFLINE,
+}  # by the words of `Presence`
 
 
 def resource(name: str, agent: str = build.DUMMY, **meta: str) -> str:
@@ -37,17 +39,25 @@ PING = build.clone("ping-clone", resource("ping"))
 POWER = resource("power", "stonith:fence_test")
 
 
-# ---- what was run ---------------------------------------------------------------------------------------------------
-
-
-def ran(name: str, task: str, rc: int = 0, *, at: int = AT, interval_ms: int = 0, reason: str = "", status: int = 0) -> str:
+def ran(
+    name: str, task: str, rc: int = 0, *, at: int = AT, interval_ms: int = 0, reason: str = "", status: int = 0
+) -> str:
     """One record of a history. What was later has a higher number."""
     key = f"{name}_{task}_{interval_ms}"
     id = f"{name}_last_failure_0" if rc not in (0, 8, 193) and task != "stop" else key
     return build.lrm_rsc_op(
-        name, task, rc, interval_ms=interval_ms, status=status, target=8 if rc == 8 else 0, call=at - AT + 100, at=at, id=id,
-        exec_time=7, exit_reason=reason,
-    )  # fmt: skip
+        name,
+        task,
+        rc,
+        interval_ms=interval_ms,
+        status=status,
+        target=8 if rc == 8 else 0,
+        call=at - AT + 100,
+        at=at,
+        id=id,
+        exec_time=7,
+        exit_reason=reason,
+    )
 
 
 def history(name: str, *records: str, agent: str = DUMMY) -> str:
@@ -69,15 +79,18 @@ def failed(name: str, *, at: int = AT, reason: str = "") -> str:
     return history(name, ran(name, "start", 1, at=at, reason=reason), ran(name, "stop", at=at + 1), agent=agent)
 
 
-# ---- the cluster ----------------------------------------------------------------------------------------------------
-
-
 class State(msgspec.Struct, frozen=True, kw_only=True):
     cib: Cib
     presences: tuple[str, ...]
 
-    def reply(self, *, arbiter: Arbiter | None = None, silent: bool = False, fences: Sequence[protocol.FenceRecord] = (), **more: Any
-              ) -> protocol.StatusReply:  # fmt: skip
+    def reply(
+        self,
+        *,
+        arbiter: Arbiter | None = None,
+        silent: bool = False,
+        fences: Sequence[protocol.FenceRecord] = (),
+        **more: Any,
+    ) -> protocol.StatusReply:
         """What the manager of n1 says (`managed.said`). `more`: what it says otherwise."""
         reply = managed.said(self.cib, self.presences, fences=fences, arbiter=arbiter, silent=silent)
         seen = Cib.parse(reply.cib or b"")  # as a manager gives it to its readers
@@ -112,13 +125,31 @@ def cluster(
         nodes += f'<node id="{i}" uname="n{i}">{rests}</node>'
     defaults = f"<rsc_defaults>{build.meta('d', resource_stickiness=100)}</rsc_defaults>"
     header = {"crm_feature_set": "3.19.0"} | build.VALIDATED | build.QUORATE | {"epoch": "5", "num_updates": "1"}
-    cib = build.cib(resources, constraints, options=build.dashed(options), nodes=nodes, sections=defaults, status=states, header=header)
+    cib = build.cib(
+        resources,
+        constraints,
+        options=build.dashed(options),
+        nodes=nodes,
+        sections=defaults,
+        status=states,
+        header=header,
+    )
     return State(cib=cib, presences=presences)
 
 
 def fence(target: str, state: str = "pending", *, boot_id: str = "") -> protocol.FenceRecord:
     return protocol.FenceRecord(
-        id=f"f-{target}", target=target, action="reboot", origin="n1", client="controller", executor="n1", device="power", state=state,
-        reason="no answer" if state == "failed" else "", cause="the node is gone", began_at=AT,
-        ended_at=0 if state == "pending" else AT + 5, boot_id=boot_id or f"b-{target}",
-    )  # fmt: skip
+        id=f"f-{target}",
+        target=target,
+        action="reboot",
+        origin="n1",
+        client="controller",
+        executor="n1",
+        device="power",
+        state=state,
+        reason="no answer" if state == "failed" else "",
+        cause="the node is gone",
+        began_at=AT,
+        ended_at=0 if state == "pending" else AT + 5,
+        boot_id=boot_id or f"b-{target}",
+    )

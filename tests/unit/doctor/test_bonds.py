@@ -46,7 +46,9 @@ VM = service("vm")
     ],
 )
 def test_a_service_needs_no_fence_device(constraint: str, by: str) -> None:
-    assert bonds_to_devices(pair_cib(POWER, VM, constraints=constraint)) == ((Bond(by=by, service="vm", device="power"),) if by else ())
+    assert bonds_to_devices(pair_cib(POWER, VM, constraints=constraint)) == (
+        (Bond(by=by, service="vm", device="power"),) if by else ()
+    )
 
 
 def test_a_device_in_a_group_stops_what_comes_after_it() -> None:

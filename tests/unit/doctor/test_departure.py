@@ -17,9 +17,12 @@ from tests import build
 from .clusters import LOCK, NOW, SETTINGS, service, three
 
 NAMES = ("n1", "n2", "n3", "n4")
-FOUR = three().replace("[[links]]", '[[nodes]]\nname = "n4"\nid = 4\n[[links]]', 1).replace(
-    'n3 = "10.0.0.3"', 'n3 = "10.0.0.3", n4 = "10.0.0.4"'
-).replace('n3 = "10.0.1.3"', 'n3 = "10.0.1.3", n4 = "10.0.1.4"')  # fmt: skip
+FOUR = (
+    three()
+    .replace("[[links]]", '[[nodes]]\nname = "n4"\nid = 4\n[[links]]', 1)
+    .replace('n3 = "10.0.0.3"', 'n3 = "10.0.0.3", n4 = "10.0.0.4"')
+    .replace('n3 = "10.0.1.3"', 'n3 = "10.0.1.3", n4 = "10.0.1.4"')
+)
 
 
 def running(*where: tuple[str, str], count: int = 4, constraints: str = "", **options: str) -> Cib:
@@ -40,13 +43,27 @@ def running(*where: tuple[str, str], count: int = 4, constraints: str = "", **op
     )
     resources = "".join(service(rsc) for rsc, _ in where)
     chosen = build.dashed({"stonith_enabled": "false"} | options)
-    return build.cib(resources, constraints, options=chosen, nodes=nodes, status=states, header=build.VALIDATED | {"have-quorum": "1"})
+    return build.cib(
+        resources,
+        constraints,
+        options=chosen,
+        nodes=nodes,
+        status=states,
+        header=build.VALIDATED | {"have-quorum": "1"},
+    )
 
 
 def status(count: int = 4, up: tuple[str, ...] = NAMES, *, granted: int = 0, arbiters: int = 0) -> protocol.StatusReply:
     nodes = tuple(
         protocol.NodeFacts(
-            id=number, name=name, in_view=name in up, manager=name in up, synced=name in up, boot_id="b", feature_set="3", votes=1
+            id=number,
+            name=name,
+            in_view=name in up,
+            manager=name in up,
+            synced=name in up,
+            boot_id="b",
+            feature_set="3",
+            votes=1,
         )
         for number, name in enumerate(NAMES[:count], start=1)
     )
@@ -84,7 +101,10 @@ def test_in_maintenance_mode_nothing_is_lost() -> None:
 def test_one_of_two_costs_nothing_and_the_last_one_all() -> None:
     settings, cib = Settings.parse(SETTINGS, "f"), running(WEB, count=2)
     assert cost_of_leaving(cib, status(2), settings, ["n1"], NOW).is_harmless
-    assert in_words(cost_of_leaving(cib, status(2), settings, ["n1", "n2"], NOW).said) == "after this no node is left: web stops"
+    assert (
+        in_words(cost_of_leaving(cib, status(2), settings, ["n1", "n2"], NOW).said)
+        == "after this no node is left: web stops"
+    )
 
 
 def test_an_arbiters_vote_counts() -> None:
@@ -95,7 +115,9 @@ def test_an_arbiters_vote_counts() -> None:
 
 def asked(**last: str) -> protocol.StatusReply:
     """Two nodes that are up, and lock services that have granted nothing yet; `last`: what each has said when it was looked at."""
-    arbiters = tuple(protocol.ArbiterState(name=name, kind="lock", granted=False, last=word) for name, word in last.items())
+    arbiters = tuple(
+        protocol.ArbiterState(name=name, kind="lock", granted=False, last=word) for name, word in last.items()
+    )
     return msgspec.structs.replace(status(2, arbiters=len(arbiters)), arbiters=arbiters)
 
 
@@ -117,14 +139,18 @@ def test_an_arbiter_that_does_not_help_keeps_no_quorum(last: str, silent: tuple[
 
 def test_an_arbiter_that_nobody_needs_is_not_named() -> None:
     settings, cib = Settings.parse(FOUR + LOCK, "f"), running(WEB, DB)
-    cost = cost_of_leaving(cib, msgspec.structs.replace(status(arbiters=1), arbiters=asked(office="free").arbiters), settings, ["n2"], NOW)
+    cost = cost_of_leaving(
+        cib, msgspec.structs.replace(status(arbiters=1), arbiters=asked(office="free").arbiters), settings, ["n2"], NOW
+    )
     assert cost.is_harmless and not cost.arbiters
 
 
 def test_a_service_that_only_one_node_may_run() -> None:
     bans = "".join(f'<rsc_location id="b{n}" rsc="web" node="n{n}" score="-INFINITY"/>' for n in (2, 3, 4))
     cib = running(WEB, DB, constraints=bans)
-    assert cost_of_leaving(cib, status(), Settings.parse(FOUR, "f"), ["n1"], NOW).losses == say("doctor.services-stop", services=("web",))
+    assert cost_of_leaving(cib, status(), Settings.parse(FOUR, "f"), ["n1"], NOW).losses == say(
+        "doctor.services-stop", services=("web",)
+    )
     assert services_lost_by_rest(cib, ["n1"], NOW) == ("web",)
     assert services_lost_by_rest(cib, ["n2", "n3", "n4"], NOW) == ()
     assert services_lost_by_rest(cib, NAMES, NOW) == ("web", "db")
@@ -136,5 +162,9 @@ def test_what_is_being_stopped_anyway_is_no_loss(role: str, cost: tuple[str, ...
     cib = running(("web", "n1"), count=1)
     web = cib.find_id("web")
     assert web is not None
-    web.append(etree.fromstring(f'<meta_attributes id="m"><nvpair id="m1" name="target-role" value="{role}"/></meta_attributes>'))
+    web.append(
+        etree.fromstring(
+            f'<meta_attributes id="m"><nvpair id="m1" name="target-role" value="{role}"/></meta_attributes>'
+        )
+    )
     assert services_lost_by_rest(cib, ["n1"], NOW) == cost

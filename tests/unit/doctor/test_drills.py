@@ -13,7 +13,9 @@ LACK = Lack(node="n1", services=("web",), severity="error", said=say("drill.no-u
 
 def record(*, checked_at: int = NOW, drilled_at: int = NOW, service: str = "web", outcome: str = "done") -> DrillRecord:
     drill = Drill(id="d", service=service, at=drilled_at, by="root", is_hard=False, version="0.1.0", outcome=outcome)
-    return DrillRecord(checks=(ServiceCheck(service=service, at=checked_at, nodes=("n1", "n2"), lacks=(LACK,)),), drills=(drill,))
+    return DrillRecord(
+        checks=(ServiceCheck(service=service, at=checked_at, nodes=("n1", "n2"), lacks=(LACK,)),), drills=(drill,)
+    )
 
 
 def test_what_a_check_has_found_is_told_for_a_month() -> None:

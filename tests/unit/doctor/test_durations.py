@@ -16,7 +16,9 @@ OPERATIONS = (
     '<op id="db-deep" name="monitor" interval="60s" timeout="2h"/>'
 )
 DB = f'<primitive id="db" class="ocf" provider="heartbeat" type="pgsql"><operations>{OPERATIONS}</operations></primitive>'
-DOCUMENT = f"<cib><configuration><crm_config/><nodes/><resources>{DB}</resources><constraints/></configuration><status/></cib>"
+DOCUMENT = (
+    f"<cib><configuration><crm_config/><nodes/><resources>{DB}</resources><constraints/></configuration><status/></cib>"
+)
 
 
 def lines(**took: Took) -> list[str]:
@@ -25,21 +27,24 @@ def lines(**took: Took) -> list[str]:
     return [each.line for each in misfits(Cib.parse(DOCUMENT.encode()), found)]
 
 
-@pytest.mark.parametrize(("took", "told"), [
-    ({"start": Took(runs=3, longest_ms=29_000)}, []),
-    ({"start": Took(runs=3, longest_ms=41_000)}, ["crm configure set db.start.timeout 180s"]),
-    ({"stop": Took(runs=1, longest_ms=12_000)}, ["crm configure set db.stop.timeout 40s"]),  # 20 s by default
-    ({"monitor": Took(runs=900, longest_ms=15_000)}, ["crm configure set db.monitor.10s.timeout 60s"]),
-    # a monitor that takes a moment, and hung once
-    ({"monitor": Took(runs=900, longest_ms=300, cut_off=1, cut_off_ms=20_000)}, []),
-    # a start that has never ended in time
-    ({"start": Took(cut_off=4, cut_off_ms=60_000)}, ["crm configure set db.start.timeout 180s"]),
-    # it was given more time since
-    ({"start": Took(cut_off=4, cut_off_ms=30_000)}, []),
-    ({"deep": Took(runs=900, longest_ms=900)}, ["crm configure set db.monitor.60s.timeout 90s"]),
-    ({"deep": Took(runs=2, longest_ms=900)}, []),  # too few to say it
-    ({"deep": Took(runs=900, longest_ms=900_000)}, []),  # it is needed
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("took", "told"),
+    [
+        ({"start": Took(runs=3, longest_ms=29_000)}, []),
+        ({"start": Took(runs=3, longest_ms=41_000)}, ["crm configure set db.start.timeout 180s"]),
+        ({"stop": Took(runs=1, longest_ms=12_000)}, ["crm configure set db.stop.timeout 40s"]),  # 20 s by default
+        ({"monitor": Took(runs=900, longest_ms=15_000)}, ["crm configure set db.monitor.10s.timeout 60s"]),
+        # a monitor that takes a moment, and hung once
+        ({"monitor": Took(runs=900, longest_ms=300, cut_off=1, cut_off_ms=20_000)}, []),
+        # a start that has never ended in time
+        ({"start": Took(cut_off=4, cut_off_ms=60_000)}, ["crm configure set db.start.timeout 180s"]),
+        # it was given more time since
+        ({"start": Took(cut_off=4, cut_off_ms=30_000)}, []),
+        ({"deep": Took(runs=900, longest_ms=900)}, ["crm configure set db.monitor.60s.timeout 90s"]),
+        ({"deep": Took(runs=2, longest_ms=900)}, []),  # too few to say it
+        ({"deep": Took(runs=900, longest_ms=900_000)}, []),  # it is needed
+    ],
+)
 def test_timeouts_are_advised_from_the_measured_durations(took: dict[str, Took], told: list[str]) -> None:
     assert lines(**took) == told
 
@@ -55,21 +60,31 @@ SHARED = (
 def test_a_time_out_of_a_template_is_changed_there() -> None:
     """It must fit all resources that have it."""
     cib = Cib.parse(DOCUMENT.replace(DB, SHARED).encode())
-    took = {key(name, "monitor", 10_000): Took(runs=9, longest_ms=ms) for name, ms in (("one", 15_000), ("two", 19_000))}
+    took = {
+        key(name, "monitor", 10_000): Took(runs=9, longest_ms=ms) for name, ms in (("one", 15_000), ("two", 19_000))
+    }
     took |= {key(name, "start"): Took(runs=9, longest_ms=19_000) for name in ("one", "two")}
     took |= {key("one", "monitor", 60_000): Took(runs=900, longest_ms=900)}
-    (finding,) = (each for each in examine(facts(configuration=cib, took=took)).findings if each.code == "timeout-short")
+    (finding,) = (
+        each for each in examine(facts(configuration=cib, took=took)).findings if each.code == "timeout-short"
+    )
     assert finding.lines == (
-        "crm configure set one.start.timeout 60s", "crm configure set base.monitor.10s.timeout 60s",
+        "crm configure set one.start.timeout 60s",
+        "crm configure set base.monitor.10s.timeout 60s",
         "crm configure set two.start.timeout 60s",
-    )  # fmt: skip
-    assert [each.line for each in misfits(cib, took) if not each.is_short] == ["crm configure set base.monitor.60s.timeout 90s"]
+    )
+    assert [each.line for each in misfits(cib, took) if not each.is_short] == [
+        "crm configure set base.monitor.60s.timeout 90s"
+    ]
     took |= {key("two", "monitor", 60_000): Took(runs=900, longest_ms=900_000)}  # it needs the long time
     assert [each for each in misfits(cib, took) if not each.is_short] == []
 
 
 def test_the_doctor_says_it_with_the_commands() -> None:
-    took = {key("db", "stop"): Took(runs=1, longest_ms=15_000), key("db", "monitor", 60_000): Took(runs=99, longest_ms=10)}
+    took = {
+        key("db", "stop"): Took(runs=1, longest_ms=15_000),
+        key("db", "monitor", 60_000): Took(runs=99, longest_ms=10),
+    }
     found = examine(facts(configuration=Cib.parse(DOCUMENT.encode()), took=took)).findings
     assert {each.code: each.lines for each in found if each.code.startswith("timeout-")} == {
         "timeout-short": ("crm configure set db.stop.timeout 60s",),
@@ -83,7 +98,9 @@ def test_what_is_kept_of_many_runs() -> None:
         took = with_run(took, ms, day * 86_400)
     assert took == Took(runs=3, longest_ms=900, at=86_400)
     assert with_run(took, 100, 92 * 86_400).longest_ms == 100  # a longest run of three months ago counts no more
-    assert with_cut_off(with_cut_off(took, 20_000), 10_000) == Took(runs=3, longest_ms=900, at=86_400, cut_off=2, cut_off_ms=20_000)
+    assert with_cut_off(with_cut_off(took, 20_000), 10_000) == Took(
+        runs=3, longest_ms=900, at=86_400, cut_off=2, cut_off_ms=20_000
+    )
 
 
 def test_the_file_of_durations_is_read_back_and_merged() -> None:

@@ -88,7 +88,6 @@ FENCE_DISK = device("fd", "fence_quorate_disk", pcmk_off_timeout="5s", pcmk_rebo
 GROUP = '<group id="g">{}</group>'
 
 
-
 def locked(stop: str = "1s", **values: str) -> Cib:
     return pair_cib(POWER, GROUP.format(lock(**values) + service("web", stop=stop)), status=started("power"))
 
@@ -104,19 +103,24 @@ def placed(constraints: str, inside: str = "") -> Facts:
 
 INTERLEAVED = '<meta_attributes id="i{0}"><nvpair id="iv{0}" name="interleave" value="true"/></meta_attributes>'
 TOOK_4_S = tried(n2=Tried(worked_at=NOW - DAY, took_s=4))
-MATTERS = WEB.replace("</primitive>", '<meta_attributes id="m"><nvpair id="p" name="priority" value="1"/></meta_attributes></primitive>')
+MATTERS = WEB.replace(
+    "</primitive>", '<meta_attributes id="m"><nvpair id="p" name="priority" value="1"/></meta_attributes></primitive>'
+)
 
 
 def delayed(base: str, *resources: str, priority_fencing_delay: str = "60s", **values: str) -> Cib:
     power = device("power", "fence_apc", pcmk_host_list="n1 n2", pcmk_delay_base=base, **values)
     return pair_cib(power, *resources, status=started("power"), priority_fencing_delay=priority_fencing_delay)
 
+
 LOSS = (
     '<node_state id="2" uname="n2"><transient_attributes id="2"><instance_attributes id="status-2">'
     '<nvpair id="status-2-lost" name="#configuration-lost" value="fork-1-2-ab"/></instance_attributes></transient_attributes></node_state>'
 )
 
-IP = '<instance_attributes id="{0}-a"><nvpair id="{0}-ip" name="ip" value="10.0.0.9"/></instance_attributes><operations>'
+IP = (
+    '<instance_attributes id="{0}-a"><nvpair id="{0}-ip" name="ip" value="10.0.0.9"/></instance_attributes><operations>'
+)
 ADDRESSES = [service(name).replace("<operations>", IP.format(name)) for name in ("one", "two")]
 
 # code, severity, facts in which it is found
@@ -133,14 +137,31 @@ BITES: list[tuple[str, Severity, Facts]] = [
     ("fencing-disabled", U, facts(configuration=pair_cib(WEB, **UNFENCED))),
     ("fencing-disabled", U, facts(three(), pair_cib(POWER, WEB, **UNFENCED), running=None)),
     ("no-watchdog", W, facts(ARBITRATED, pair_cib(WEB, **UNFENCED))),
-    ("node-without-device", U, facts(configuration=pair_cib(device("p", "fence_apc", pcmk_host_list="n1"), status=started("p")))),
+    (
+        "node-without-device",
+        U,
+        facts(configuration=pair_cib(device("p", "fence_apc", pcmk_host_list="n1"), status=started("p"))),
+    ),
     ("device-for-anybody", U, facts(configuration=pair_cib(device("p", "fence_ipmilan"), status=started("p")))),
-    ("device-for-anybody", U, facts(configuration=pair_cib(device("p", "fence_ipmilan", pcmk_host_list="n1 n2"), status=started("p")))),
-    ("device-for-anybody", U,
-     facts(configuration=pair_cib(device("p", "fence_apc", port="1", pcmk_host_map="n1:1;n2:2"), status=started("p")))),
+    (
+        "device-for-anybody",
+        U,
+        facts(configuration=pair_cib(device("p", "fence_ipmilan", pcmk_host_list="n1 n2"), status=started("p"))),
+    ),
+    (
+        "device-for-anybody",
+        U,
+        facts(
+            configuration=pair_cib(device("p", "fence_apc", port="1", pcmk_host_map="n1:1;n2:2"), status=started("p"))
+        ),
+    ),
     ("device-stopped", U, facts(configuration=pair_cib(POWER, WEB))),
     ("device-stopped", W, facts(configuration=pair_cib(POWER, SPARE, WEB, status=started("power")))),
-    ("fencing-options", W, facts(configuration=pair_cib(device("p", "fence_apc", pcmk_host_list="n1 n2 n9"), status=started("p")))),
+    (
+        "fencing-options",
+        W,
+        facts(configuration=pair_cib(device("p", "fence_apc", pcmk_host_list="n1 n2 n9"), status=started("p"))),
+    ),
     ("fencing-failed", U, facts(tried=tried(n2=Tried(worked_at=NOW - 2 * DAY, failed_at=NOW - DAY)))),
     ("fencing-untested", W, facts(tried=tried(n2=Tried()))),
     ("fencing-untested", W, facts(tried={})),
@@ -152,7 +173,11 @@ BITES: list[tuple[str, Severity, Facts]] = [
     ("head-start-short", W, facts(configuration=delayed("5s"), tried={})),  # each waits as long as the other
     ("head-start-short", W, facts(configuration=delayed("n1:5s;n2:1s"), tried=TOOK_4_S)),
     ("head-start-short", W, facts(configuration=delayed("n1:9s;n2:0s", pcmk_delay_max="5s"), tried=TOOK_4_S)),
-    ("head-start-short", W, facts(configuration=pair_cib(POWER, priority_fencing_delay="500ms", status=started("power")))),
+    (
+        "head-start-short",
+        W,
+        facts(configuration=pair_cib(POWER, priority_fencing_delay="500ms", status=started("power"))),
+    ),
     ("shared-power", A, facts(configuration=pair_cib(*CONTROLLERS))),
     ("policy-ignore", U, facts(three(), pair_cib(WEB, no_quorum_policy="ignore", **UNFENCED), running=None)),
     ("policy-ignore", W, facts(three(), pair_cib(POWER, WEB, no_quorum_policy="ignore"), running=None)),
@@ -162,17 +187,33 @@ BITES: list[tuple[str, Severity, Facts]] = [
     ("no-deciding-arbiter", U, facts(SETTINGS + DELAY, pair_cib(WEB, **UNFENCED))),
     ("no-majority-of-two", W, facts(NO_ARBITER)),
     ("no-wait-for-all", W, facts(SETTINGS.replace("two_node = true", "two_node = true\nwait_for_all = false"))),
-    ("last-man-without-wait", W, facts(three().replace("[quorum]", "[quorum]\nlast_man_standing = true"), running=None)),
+    (
+        "last-man-without-wait",
+        W,
+        facts(three().replace("[quorum]", "[quorum]\nlast_man_standing = true"), running=None),
+    ),
     ("even-votes", A, facts(three().replace("id = 3", "id = 3\nvotes = 2"), running=None)),
     ("one-node", A, facts('cluster = "demo"\nnode = "n1"\n[[nodes]]\nname = "n1"\nid = 1\n', running=None)),
     ("one-path", W, facts(ONE_PATH)),
     ("store-nodes", W, facts(SETTINGS + '\n[store]\nnodes = ["n1", "former"]\n')),
     ("store-no-power", W, facts(SETTINGS + '\n[store]\nnodes = ["n1", "n2"]\n', pair_cib(WEB, **UNFENCED))),
-    ("store-no-power", W, facts(SETTINGS + '\n[store]\nnodes = ["n1", "n2"]\n', pair_cib(POWER.replace("fence_apc", "fence_scsi"), WEB))),
-    ("store-no-wait", W, facts(SETTINGS.replace("[quorum]", "[quorum]\nwait_for_all = false") + '[store]\nnodes = ["n1", "n2"]')),
+    (
+        "store-no-power",
+        W,
+        facts(SETTINGS + '\n[store]\nnodes = ["n1", "n2"]\n', pair_cib(POWER.replace("fence_apc", "fence_scsi"), WEB)),
+    ),
+    (
+        "store-no-wait",
+        W,
+        facts(SETTINGS.replace("[quorum]", "[quorum]\nwait_for_all = false") + '[store]\nnodes = ["n1", "n2"]'),
+    ),
     ("store-impatient", W, facts(machine=machine("store-impatient"))),
     ("store-trouble", W, facts(machine=machine("store-trouble"))),
-    ("addresses-crossed", W, facts(SETTINGS.replace("10.0.0.2", "10.0.9.2").replace("10.0.1.2", "10.0.0.2").replace("10.0.9.", "10.0.1."))),
+    (
+        "addresses-crossed",
+        W,
+        facts(SETTINGS.replace("10.0.0.2", "10.0.9.2").replace("10.0.1.2", "10.0.0.2").replace("10.0.9.", "10.0.1.")),
+    ),
     ("shared-path", W, facts(SETTINGS.replace("10.0.1.", "10.0.0.2"))),
     ("shared-path", W, facts(machine=cards("10.0.0.0/16", "10.0.0.0/16", "eth1"))),
     ("shared-path", W, facts(machine=cards("10.0.0.0/24", "10.0.1.0/24"))),
@@ -182,7 +223,11 @@ BITES: list[tuple[str, Severity, Facts]] = [
     ("arbiter-is-node", U, facts(ARBITRATED.replace("192.0.2.9", "localhost"))),
     ("grace-short", W, facts(SETTINGS.replace('node = "n1"', 'node = "n1"\nmanager_grace_ms = 500', 1))),
     ("lease-long", A, facts(ARBITRATED.replace('kind = "lock"', 'kind = "lock"\nlease_ms = 60000'))),
-    ("lease-long", A, facts(three(ARBITRATED).replace('node = "n1"', 'node = "n1"\ntoken_ms = 30000', 1), running=None)),
+    (
+        "lease-long",
+        A,
+        facts(three(ARBITRATED).replace('node = "n1"', 'node = "n1"\ntoken_ms = 30000', 1), running=None),
+    ),
     ("lease-long", W, facts(ARBITRATED + DELAY)),
     ("disk-times", W, facts(NO_ARBITER + DISK + WATCHDOG, pair_cib(FENCE_DISK, WEB, status=started("fd")))),
     ("odd-value", W, facts(configuration=pair_cib(POWER, WEB, no_quorum_policy="frezee", status=started("power")))),
@@ -197,23 +242,63 @@ BITES: list[tuple[str, Severity, Facts]] = [
     ("not-interleaved", W, placed('<rsc_order id="o" first="c1" then="c2"/>')),
     ("not-interleaved", W, placed(f'<rsc_order id="o"><resource_set id="s">{REFERENCES}</resource_set></rsc_order>')),
     ("no-stickiness", A, facts(configuration=pair_cib(POWER, WEB, status=started("power"), defaults=""))),
-    ("node-absent", W, facts(running=running(nodes=(*status().nodes[:1], NodeFacts(
-        id=2, name="n2", in_view=False, manager=False, synced=False, boot_id="", feature_set="", votes=1))))),
-    ("waiting", U, facts(running=running(waiting=(Waiting(code="nodes", text="WAITING FOR n2. Start it", stops_all=True),)))),
+    (
+        "node-absent",
+        W,
+        facts(
+            running=running(
+                nodes=(
+                    *status().nodes[:1],
+                    NodeFacts(
+                        id=2, name="n2", in_view=False, manager=False, synced=False, boot_id="", feature_set="", votes=1
+                    ),
+                )
+            )
+        ),
+    ),
+    (
+        "waiting",
+        U,
+        facts(running=running(waiting=(Waiting(code="nodes", text="WAITING FOR n2. Start it", stops_all=True),))),
+    ),
     ("waiting", W, facts(running=running(waiting=(Waiting(code="engine", text="n2 answers"),)))),
-    ("left-running", W, facts(running=running(sentences=tuple(left_running.sentences("n2", '{"web": ["12 (perl)"]}'))))),
+    (
+        "left-running",
+        W,
+        facts(running=running(sentences=tuple(left_running.sentences("n2", '{"web": ["12 (perl)"]}')))),
+    ),
     ("changes-lost", W, facts(configuration=pair_cib(POWER, WEB, status=started("power") + LOSS), running=running())),
-    ("path-down", W, facts(running=running(links=(LinkState(peer="n2", link="net1", kind="udp", address="", up=False),)))),
+    (
+        "path-down",
+        W,
+        facts(running=running(links=(LinkState(peer="n2", link="net1", kind="udp", address="", up=False),))),
+    ),
     ("settings-differ", W, facts(running=of_peer(digest="another"))),
     ("versions-differ", A, facts(running=Running(status=status(), peers={"n2": Peer(version="2")}))),
-    ("versions-differ", U, facts(configuration=pair_cib(POWER, WEB, FAR, status=started("power")), running=running(nodes=(
-        *status().nodes[:1], replace(status().nodes[1], knows_remotes=False))))),
-    ("versions-differ", U, facts(configuration=pair_cib(POWER, WEB, FAR, status=started("power")), running=running(nodes=(
-        *status().nodes[:1], replace(status().nodes[1], knows_remotes=False, synced=False))))),
+    (
+        "versions-differ",
+        U,
+        facts(
+            configuration=pair_cib(POWER, WEB, FAR, status=started("power")),
+            running=running(nodes=(*status().nodes[:1], replace(status().nodes[1], knows_remotes=False))),
+        ),
+    ),
+    (
+        "versions-differ",
+        U,
+        facts(
+            configuration=pair_cib(POWER, WEB, FAR, status=started("power")),
+            running=running(nodes=(*status().nodes[:1], replace(status().nodes[1], knows_remotes=False, synced=False))),
+        ),
+    ),
     ("clocks-differ", W, facts(running=of_peer(ahead_ms=-9000, within_ms=100))),
-    ("zones-differ", A, facts(machine=MachineFacts(zone="UTC", offsets=(0,)), running=of_peer(zone="Asia/Shanghai", offsets=(28_800,)))),
+    (
+        "zones-differ",
+        A,
+        facts(machine=MachineFacts(zone="UTC", offsets=(0,)), running=of_peer(zone="Asia/Shanghai", offsets=(28_800,))),
+    ),
     ("accepted-unknown", A, facts(SETTINGS + '[doctor]\naccepted = { no-such-thing = "because" }\n')),
-]  # fmt: skip
+]
 
 
 @pytest.mark.parametrize(
@@ -226,7 +311,13 @@ def test_each_defect_is_found_with_its_severity_and_a_remedy(code: str, severity
 
 
 def test_every_finding_has_a_case() -> None:
-    elsewhere = {*storage.CODES, *outages.CODES, *bonds.CODES, *outages.DRILL_CODES, bonds.DATA_STAYS}  # they have own files
+    elsewhere = {
+        *storage.CODES,
+        *outages.CODES,
+        *bonds.CODES,
+        *outages.DRILL_CODES,
+        bonds.DATA_STAYS,
+    }  # they have own files
     elsewhere |= {"port-closed", "unconfined", "denied", *promises.CODES}
     elsewhere |= {"no-service-groups", *timing.CODES, live.UNHEALTHY, storage.NFS_CLIENTS}
     assert {code for code, _, _ in BITES} == set(CODES) - elsewhere
@@ -273,7 +364,9 @@ SOUND = {
     "clones that wait for nobody": placed(
         f'<rsc_order id="o"><resource_set id="s" sequential="false">{REFERENCES}</resource_set></rsc_order>'
     ),
-    "clones that are ordered if they change together": placed('<rsc_order id="o" first="c1" then="c2" kind="Optional"/>'),
+    "clones that are ordered if they change together": placed(
+        '<rsc_order id="o" first="c1" then="c2" kind="Optional"/>'
+    ),
     "a move that ends by itself": placed(f'<rsc_location id="cli-prefer-web" rsc="web">{UNTIL}</rsc_location>'),
     "a cloned service without monitor": facts(
         configuration=pair_cib(POWER, f'<clone id="c">{service("web", monitor=False)}</clone>', status=started("power"))
@@ -286,9 +379,6 @@ def test_a_sound_cluster_has_no_findings(name: str) -> None:
     """A cluster whose nodes self-fence is told so, which asks for nothing."""
     found = diagnosed(SOUND[name]).findings
     assert [each.code for each in found if not (each.is_meant and each.code in promises.CODES)] == []
-
-
-# ---- what is more than one rule -------------------------------------------------------------------------------------
 
 
 def test_the_worst_stands_first() -> None:
@@ -337,10 +427,13 @@ def test_one_cause_is_told_once_for_all_peers() -> None:
     assert codes(facts(running=Running(status=status(links=down), troubles=dead))) == ["cause-network-dead"]
 
 
-@pytest.mark.parametrize(("text", "remedy"), [
-    ("/etc/quorate/lock-token: No such file or directory", "Correct this file's place"),
-    ("192.0.2.9:7410: no answer in 1000 ms", "See that it runs"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("text", "remedy"),
+    [
+        ("/etc/quorate/lock-token: No such file or directory", "Correct this file's place"),
+        ("192.0.2.9:7410: no answer in 1000 ms", "See that it runs"),
+    ],
+)
 def test_a_file_that_is_missing_is_no_service_that_does_not_run(text: str, remedy: str) -> None:
     problem = MachineProblem(code="arbiter-faulty", place="quorate.toml: arbiter office", text=text, fatal=False)
     (found,) = diagnosed(facts(ARBITRATED, machine=MachineFacts(problems=(problem,)))).findings
@@ -368,11 +461,17 @@ def test_the_cause_of_a_one_way_fault_is_shown_as_long_as_the_engine_tells_the_f
 
 def test_what_another_node_lacks_is_told_with_its_name() -> None:
     said = with_remedy(say("machine.no-watchdog", device="/dev/watchdog", error="none"), say("machine.load-watchdog"))
-    problem = MachineProblem(code="watchdog-missing", place="quorate.toml: watchdog", said=said, lines=("modprobe softdog",), fatal=False)
+    problem = MachineProblem(
+        code="watchdog-missing", place="quorate.toml: watchdog", said=said, lines=("modprobe softdog",), fatal=False
+    )
     examined = courier.Examined(version="1", digest="", wall_ms=0, problems=(problem.for_any_release(),))
     sent = courier.decode_examined(courier.encode(examined))
     (found,) = diagnosed(facts(running=of_peer(problems=sent.problems))).findings
-    assert found.severity is U and in_words(found.where) == "n2, quorate.toml: watchdog" and found.lines == ("modprobe softdog",)
+    assert (
+        found.severity is U
+        and in_words(found.where) == "n2, quorate.toml: watchdog"
+        and found.lines == ("modprobe softdog",)
+    )
     assert in_words(found.what, "chinese").startswith("/dev/watchdog：none，")
 
 
@@ -386,7 +485,9 @@ def test_a_node_of_an_earlier_release_has_sent_a_text() -> None:
 def test_watchdogs_that_are_waited_for_must_be_said_to_be_there(watchdog: str) -> None:
     """Nobody but the operator knows whether every node has one."""
     configuration = pair_cib(WEB, have_watchdog="false", stonith_watchdog_timeout="40s")
-    (found,) = (each for each in diagnosed(facts(three() + watchdog, configuration, running=None)).findings if not each.is_meant)
+    (found,) = (
+        each for each in diagnosed(facts(three() + watchdog, configuration, running=None)).findings if not each.is_meant
+    )
     written = () if watchdog else tuple(WATCHDOG.splitlines())
     assert (found.code, found.lines) == ("no-fencing", (*written, "crm configure property have-watchdog=true"))
     mended = pair_cib(WEB, have_watchdog="true", stonith_watchdog_timeout="40s")
@@ -414,9 +515,14 @@ def test_lines_for_the_file_can_be_written_into_it() -> None:
 @pytest.mark.parametrize(
     ("configuration", "line"),
     [
-        (pair_cib(device("p", "fence_apc", pcmk_host_list="n1")), "DEVICE --set-parameter pcmk_host_list --parameter-value 'NODE ... n2'"),
         (
-            pair_cib(device("p", "fence_apc", pcmk_host_list="n1"), have_watchdog="true", stonith_watchdog_timeout="40s"),
+            pair_cib(device("p", "fence_apc", pcmk_host_list="n1")),
+            "DEVICE --set-parameter pcmk_host_list --parameter-value 'NODE ... n2'",
+        ),
+        (
+            pair_cib(
+                device("p", "fence_apc", pcmk_host_list="n1"), have_watchdog="true", stonith_watchdog_timeout="40s"
+            ),
             "DEVICE --set-parameter pcmk_host_list --parameter-value 'NODE ... n2'",  # two_node does not count on watchdogs
         ),
         (
@@ -438,7 +544,12 @@ def test_delays_that_are_in_the_way_of_the_head_start_are_taken_out() -> None:
         "crm_resource --resource power --delete-parameter pcmk_delay_base",
         "crm configure property priority-fencing-delay=6s",
     )
-    assert codes(facts(configuration=pair_cib(POWER, priority_fencing_delay="6s", status=started("power")), tried=TOOK_4_S)) == []
+    assert (
+        codes(
+            facts(configuration=pair_cib(POWER, priority_fencing_delay="6s", status=started("power")), tried=TOOK_4_S)
+        )
+        == []
+    )
 
 
 def test_orders_and_sets_count_towards_the_slowest_stop() -> None:
@@ -480,7 +591,9 @@ def test_a_remedy_changes_the_option_under_the_name_that_counts() -> None:
 
 def test_a_fence_device_that_is_just_starting_is_no_finding() -> None:
     begun = '<lrm_rsc_op id="power_last_0" operation="start" op-status="-1" rc-code="193" interval="0" call-id="-1"/>'
-    failed = '<lrm_rsc_op id="power_last_failure_0" operation="start" op-status="0" rc-code="1" interval="0" call-id="7"/>'
+    failed = (
+        '<lrm_rsc_op id="power_last_failure_0" operation="start" op-status="0" rc-code="1" interval="0" call-id="7"/>'
+    )
 
     def found(*records: str) -> list[str]:
         history = f'<lrm id="1"><lrm_resources><lrm_resource id="power">{"".join(records)}</lrm_resource></lrm_resources></lrm>'
@@ -521,7 +634,9 @@ def test_two_nodes_without_any_defence_are_told_what_is_not_started() -> None:
     found = {
         word: next(
             in_words(finding.what)
-            for finding in examine(facts(configuration=pair_cib(WEB, two_nodes_without_defence=word, **UNFENCED))).findings
+            for finding in examine(
+                facts(configuration=pair_cib(WEB, two_nodes_without_defence=word, **UNFENCED))
+            ).findings
             if finding.code == "fencing-disabled"
         )
         for word in ("refused", "accepted")
@@ -533,13 +648,19 @@ def test_two_nodes_without_any_defence_are_told_what_is_not_started() -> None:
 @pytest.mark.parametrize(
     "said, what, remedy",
     [
-        (say("manager.waiting-for-quorum", count="2 of 3", nodes=("n3",)), "WAITING FOR QUORUM: 2 of 3", "n3 may be running and serving"),
+        (
+            say("manager.waiting-for-quorum", count="2 of 3", nodes=("n3",)),
+            "WAITING FOR QUORUM: 2 of 3",
+            "n3 may be running and serving",
+        ),
         (say("manager.of-tomorrow", count=2), "n9 IS AWAY", "Start it"),  # without words here
         (None, "n9 IS AWAY", "Start it"),
     ],
 )
 def test_what_the_cluster_waits_for_has_its_remedy(said, what, remedy) -> None:
-    (found,) = diagnosed(facts(running=running(waiting=(Waiting(code="votes", text="n9 IS AWAY. Start it", said=said),)))).findings
+    (found,) = diagnosed(
+        facts(running=running(waiting=(Waiting(code="votes", text="n9 IS AWAY. Start it", said=said),)))
+    ).findings
     assert in_words(found.what) == what and in_words(found.remedy).startswith(remedy)
 
 

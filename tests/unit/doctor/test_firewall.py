@@ -64,21 +64,30 @@ def with_services(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_ufw_gets_the_name_of_a_default_port_and_the_number_of_another() -> None:
-    link, console = found({"iptables-save": UFW}, '[console]\nlisten = "0.0.0.0:8443"\nmetrics_listen = "127.0.0.1:9664"\n')
+    link, console = found(
+        {"iptables-save": UFW}, '[console]\nlisten = "0.0.0.0:8443"\nmetrics_listen = "127.0.0.1:9664"\n'
+    )
     assert (link.lines, console.lines) == (("ufw allow quorate",), ("ufw allow 8443/tcp",))
-    assert in_words(link.said).startswith("the firewall drops what others send to UDP port 5405, which is for the heartbeats of link net0")
+    assert in_words(link.said).startswith(
+        "the firewall drops what others send to UDP port 5405, which is for the heartbeats of link net0"
+    )
 
 
 @pytest.mark.parametrize(
     ("rule", "is_closed"),
     [
         ("-p udp -m udp --dport 5405 -m comment --comment \"'dapp_quorate'\" -j ACCEPT", False),
-        ("-p udp -m multiport --dports 22,5404:5412 -j ACCEPT", False), ("-s 10.0.0.0/24 -j ACCEPT", False), ("-i eth+ -j ACCEPT", False),
-        ("-m set --match-set peers src -j ACCEPT", False), ("-j NFQUEUE --queue-num 1", False),
+        ("-p udp -m multiport --dports 22,5404:5412 -j ACCEPT", False),
+        ("-s 10.0.0.0/24 -j ACCEPT", False),
+        ("-i eth+ -j ACCEPT", False),
+        ("-m set --match-set peers src -j ACCEPT", False),
+        ("-j NFQUEUE --queue-num 1", False),
         ("-p tcp -m tcp --dport 5405 -j ACCEPT", True),
-        ("! -s 10.0.0.2/32 -j ACCEPT", True), ("-i eth1 -j ACCEPT", True), ("-m limit --limit 3/min -j DROP", True),
+        ("! -s 10.0.0.2/32 -j ACCEPT", True),
+        ("-i eth1 -j ACCEPT", True),
+        ("-m limit --limit 3/min -j DROP", True),
     ],
-)  # fmt: skip
+)
 def test_a_port_closed_by_iptables_is_found(rule: str, is_closed: bool) -> None:
     assert bool(found({"iptables-save": f"{UFW}-A ufw-user-input {rule}\n"})) is is_closed
 
@@ -86,27 +95,36 @@ def test_a_port_closed_by_iptables_is_found(rule: str, is_closed: bool) -> None:
 def test_firewalld_gets_the_zone_of_the_card() -> None:
     zones = {"firewall-cmd": "internal\n  interfaces: eth0\npublic (default)\n  interfaces: eth1\n"}
     (problem,) = found(listed(ZONES % "tcp dport 5405 accept") | zones)
-    assert problem.lines == tuple(f"firewall-cmd {each}--zone=internal --add-service=quorate" for each in ("", "--permanent "))
+    assert problem.lines == tuple(
+        f"firewall-cmd {each}--zone=internal --add-service=quorate" for each in ("", "--permanent ")
+    )
     assert not found(listed(ZONES % "udp dport 5404-5412 accept") | zones)
 
 
 @pytest.mark.parametrize(
     ("rules", "is_closed"),
     [
-        ("policy accept", False), ("policy drop", True), ("udp dport 5405 counter drop", True),
-        ("udp dport 5405 limit rate 1/second drop", False), ("policy drop; tcp dport != 22 accept", True),
-        ("policy drop; ip saddr @peers accept", False), ("policy drop; ip saddr != 10.0.0.0/24 accept", True),
-        ("policy drop; ip6 saddr != ::1 accept", True), ("policy drop; meta mark 7 accept", False),
+        ("policy accept", False),
+        ("policy drop", True),
+        ("udp dport 5405 counter drop", True),
+        ("udp dport 5405 limit rate 1/second drop", False),
+        ("policy drop; tcp dport != 22 accept", True),
+        ("policy drop; ip saddr @peers accept", False),
+        ("policy drop; ip saddr != 10.0.0.0/24 accept", True),
+        ("policy drop; ip6 saddr != ::1 accept", True),
+        ("policy drop; meta mark 7 accept", False),
         ("policy drop; ct state vmap { established : accept, invalid : drop }", True),
         ("policy drop; udp dport vmap { 5405 : accept }", False),
     ],
-)  # fmt: skip
+)
 def test_a_port_closed_by_nftables_is_found_and_the_remedy_opens_it(rules: str, is_closed: bool) -> None:
     problems = found(listed(OWN % rules))
     assert bool(problems) is is_closed
     assert not found(listed(OWN % rules, *(line for each in problems for line in each.lines)))
 
 
-@pytest.mark.parametrize("answers", [{}, {"nft": "[1"}, {"nft": '{"nftables": [{"chain": 3}]}'}, {"iptables-save": '-A X "'}])
+@pytest.mark.parametrize(
+    "answers", [{}, {"nft": "[1"}, {"nft": '{"nftables": [{"chain": 3}]}'}, {"iptables-save": '-A X "'}]
+)
 def test_nothing_follows_from_what_cannot_be_read(answers: Mapping[str, str]) -> None:
     assert found(answers) == []

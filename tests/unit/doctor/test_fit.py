@@ -14,7 +14,9 @@ GIB = 1024
 
 def node(name: str, total: int = 64, others: int = 4, **services: int) -> NodeUsage:
     """In GiB."""
-    told = tuple(ServiceUsage(name=each, memory_mib=size * GIB // 2, peak_mib=size * GIB) for each, size in services.items())
+    told = tuple(
+        ServiceUsage(name=each, memory_mib=size * GIB // 2, peak_mib=size * GIB) for each, size in services.items()
+    )
     return NodeUsage(node=name, total_mib=total * GIB, others_mib=others * GIB, services=told)
 
 
@@ -43,7 +45,9 @@ def test_only_where_the_scheduler_would_start_it() -> None:
     state = cluster(up("power", "app"), up("db"), resources=APP + resource("db") + POWER, constraints=away)
     usage = node("n1", app=30), node("n2", db=37), node("n3", total=128)
     assert found(state, *usage) == []
-    assert found(cluster(up("power", "app"), up("db"), size=2, resources=APP + resource("db") + POWER), *usage[:2]) != []
+    assert (
+        found(cluster(up("power", "app"), up("db"), size=2, resources=APP + resource("db") + POWER), *usage[:2]) != []
+    )
 
 
 def test_what_a_service_needed_on_another_node_counts_too() -> None:
@@ -59,7 +63,9 @@ def test_without_measurements_nothing_is_said() -> None:
 
 
 def test_a_service_that_runs_on_both_nodes_does_not_move() -> None:
-    state = cluster(up("power", "ping"), up("ping"), size=2, resources=f'<clone id="c">{resource("ping")}</clone>' + POWER)
+    state = cluster(
+        up("power", "ping"), up("ping"), size=2, resources=f'<clone id="c">{resource("ping")}</clone>' + POWER
+    )
     assert found(state, node("n1", total=8, ping=5), node("n2", total=8, ping=5)) == []
 
 

@@ -74,9 +74,6 @@ def change(xml: bytes) -> bytes:
     )
 
 
-# ---- the configuration on the disk ----------------------------------------------------------------------------------
-
-
 def test_a_stored_configuration_is_read_with_its_journal_and_nothing_is_changed(tmp_path: Path) -> None:
     assert read_configuration(tmp_path / "cib") is None
     storage = Storage(tmp_path / "cib")
@@ -102,9 +99,6 @@ def test_a_damaged_generation_is_passed_over(tmp_path: Path) -> None:
     assert found is not None and found.find_id("web") is None
 
 
-# ---- the command ----------------------------------------------------------------------------------------------------
-
-
 def test_a_newcomer_is_led_from_step_to_step(home: Path, quorate: Run) -> None:
     code, out, _ = quorate("doctor")
     assert code == 2 and "CANNOT RUN  cannot-run" in out and "quorate keygen" in out
@@ -120,7 +114,10 @@ def test_commands_are_printed_as_they_are_typed(home: Path, quorate: Run) -> Non
     quorate("keygen")
     (home / "quorate.toml").chmod(0o666)
     _, out, _ = quorate("doctor")
-    assert f"To do: Let only root write there:\n    chown root {home}/quorate.toml\n    chmod go-w {home}/quorate.toml\n" in out
+    assert (
+        f"To do: Let only root write there:\n    chown root {home}/quorate.toml\n    chmod go-w {home}/quorate.toml\n"
+        in out
+    )
     _, out, _ = quorate("check")
     assert f"run as root: chown root {home}/quorate.toml; chmod go-w {home}/quorate.toml\n" in out
 
@@ -194,9 +191,6 @@ def test_a_node_answers_the_doctor_on_another(home: Path) -> None:
     assert changed.digest == "" and changed.problems and all(problem.fatal for problem in changed.problems)
 
 
-# ---- cards ----------------------------------------------------------------------------------------------------------
-
-
 def test_the_card_below_a_vlan_is_found() -> None:
     def interface(name: str, address: str, kind: str = "", below: str = "") -> dict[str, object]:
         link = {"link": below} if below else {}
@@ -225,7 +219,9 @@ def test_what_only_root_may_see_is_no_fault_of_the_node(
 ) -> None:
     """Monitoring runs as somebody else: that is unknown, not unsafe."""
     quorate("keygen")
-    refused = MachineProblem(fatal=True, place="/etc/quorate/authkey", said=say("keys.unread", error="Permission denied"), is_refused=True)
+    refused = MachineProblem(
+        fatal=True, place="/etc/quorate/authkey", said=say("keys.unread", error="Permission denied"), is_refused=True
+    )
     monkeypatch.setattr(gathering, "examine_machine", lambda settings: [refused])
     (home / "good.xml").write_bytes(pair_cib(POWER, WEB).serialize())
     monkeypatch.setattr(os, "geteuid", lambda: 0)

@@ -21,7 +21,9 @@ def told(state: State) -> list[tuple[Severity, str, tuple[str, ...]]]:
 
 def test_nothing_follows_by_default() -> None:
     what = "n2 is not healthy (#health-disk), and its services stay there, because node-health-strategy is none"
-    assert told(cluster(up("power", "app"), resources=APP + POWER, attributes=RED)) == [(Severity.WARNING, what, (STRATEGY,))]
+    assert told(cluster(up("power", "app"), resources=APP + POWER, attributes=RED)) == [
+        (Severity.WARNING, what, (STRATEGY,))
+    ]
 
 
 def test_with_a_strategy_only_the_cause_is_left_to_mend() -> None:

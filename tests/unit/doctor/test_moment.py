@@ -17,7 +17,11 @@ from .test_departure import FOUR, running, status
 
 
 def objection(here: protocol.StatusReply, text: str = FOUR, count: int = 4) -> str:
-    return in_words(objection_to_reload(running(count=count), msgspec.structs.replace(here, node="n1"), Settings.parse(text, "f"), NOW))
+    return in_words(
+        objection_to_reload(
+            running(count=count), msgspec.structs.replace(here, node="n1"), Settings.parse(text, "f"), NOW
+        )
+    )
 
 
 def test_a_healthy_cluster_does_without_one_node() -> None:

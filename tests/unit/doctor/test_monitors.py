@@ -23,7 +23,10 @@ def promotable(inner: str) -> str:
         (promotable(service("db")), ("crm configure monitor db:Promoted 20s:30s",)),
         (promotable(service("db").replace("10s", "20s")), ("crm configure monitor db:Promoted 21s:30s",)),
         (promotable(service("db").replace('name="monitor"', ROLE)), ()),
-        (promotable(service("db", monitor=False)), ("crm configure monitor db 20s:30s", "crm configure monitor db:Promoted 21s:30s")),
+        (
+            promotable(service("db", monitor=False)),
+            ("crm configure monitor db 20s:30s", "crm configure monitor db:Promoted 21s:30s"),
+        ),
         (f'<clone id="all">{service("db", monitor=False)}</clone>', ()),
     ],
 )

@@ -31,47 +31,90 @@ def first(name: str) -> Finding:
     return examine(of(name)).findings[0]
 
 
-@pytest.mark.parametrize(("name", "code", "severity"), [
-    ("the server of a group starts nowhere", "service-down", U),
-    ("no instance of the database is promoted", "service-down", U),
-    ("its stop has failed", "service-blocked", U),
-    ("a service runs on two nodes", "service-twice", U),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("name", "code", "severity"),
+    [
+        ("the server of a group starts nowhere", "service-down", U),
+        ("no instance of the database is promoted", "service-down", U),
+        ("its stop has failed", "service-blocked", U),
+        ("a service runs on two nodes", "service-twice", U),
+    ],
+)
 def test_what_is_down_stands_first(name: str, code: str, severity: Severity) -> None:
     found = first(name)
     assert (found.code, found.severity, found.is_down) == (code, severity, True)
     assert found.lines and in_words(found.remedy)
 
 
-@pytest.mark.parametrize(("name", "code", "remedy", "lines"), [
-    ("a service runs on two nodes", "service-twice",
-     "The cluster now stops all copies and starts one. If the data matters, keep app stopped: `crm resource stop app`. End by hand any "
-     "copy that still runs, check the data, then `crm resource start app`", ("crm resource stop app",)),
-    ("its agent has only failed on another node since that has booted", "service-twice",
-     "Log in to n2 and see whether app runs there. If so, stop it there, not on n1, and check the data. Mend what the monitor "
-     "lacks there, then `crm resource cleanup app`", ("crm resource cleanup app",)),
-    ("no quorum, and the policy is to go on", "node-absent",
-     "See first that the network of n1 works: a node that starts and does not see n1 may fence it. Then switch n2 and n3 on. If quorate "
-     "does not start there by itself, type on each of them", ("systemctl enable --now quorate",)),
-    ("one of five nodes is off", "node-absent", "If the work there is over, type on that node", ("systemctl enable --now quorate",)),
-    ("a node is lost with its services", "fencing-failed",
-     "Mend the device now, and test the fencing when all nodes are online again. To ask the device, which switches nothing",
-     ("stonith_admin --query power",)),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("name", "code", "remedy", "lines"),
+    [
+        (
+            "a service runs on two nodes",
+            "service-twice",
+            "The cluster now stops all copies and starts one. If the data matters, keep app stopped: "
+            "`crm resource stop app`. End by hand any "
+            "copy that still runs, check the data, then `crm resource start app`",
+            ("crm resource stop app",),
+        ),
+        (
+            "its agent has only failed on another node since that has booted",
+            "service-twice",
+            "Log in to n2 and see whether app runs there. If so, stop it there, not on n1, and check the data. Mend what the monitor "
+            "lacks there, then `crm resource cleanup app`",
+            ("crm resource cleanup app",),
+        ),
+        (
+            "no quorum, and the policy is to go on",
+            "node-absent",
+            "See first that the network of n1 works: a node that starts and does not see n1 may fence "
+            "it. Then switch n2 and n3 on. If quorate "
+            "does not start there by itself, type on each of them",
+            ("systemctl enable --now quorate",),
+        ),
+        (
+            "one of five nodes is off",
+            "node-absent",
+            "If the work there is over, type on that node",
+            ("systemctl enable --now quorate",),
+        ),
+        (
+            "a node is lost with its services",
+            "fencing-failed",
+            "Mend the device now, and test the fencing when all nodes are online again. To ask the device, which switches nothing",
+            ("stonith_admin --query power",),
+        ),
+    ],
+)
 def test_a_command_stands_where_it_is_meant_and_when(name: str, code: str, remedy: str, lines: tuple[str, ...]) -> None:
     seen = replace(of(name), tried={"n2": Tried(worked_at=AT - 3600, device="power")})
     (found,) = [each for each in examine(seen).findings if each.code == code]
     assert (in_words(found.remedy), found.lines) == (remedy, lines)
 
 
-@pytest.mark.parametrize(("name", "code", "first", "last"), [
-    ("changes were lost", "changes-lost", "`quorate history restore 4711` brings them back; services may stop or move then.",
-     "quorate history show 4711"),
-    ("it has failed on the other nodes", "no-other-node", "`quorate explain app` tells what fails there. Mend it, then",
-     "crm resource cleanup app"),
-    ("its stop has failed", "fencing-disabled", "`crm_mon -1` shows what has failed. Clean that up first, else the cluster fences the node",
-     "crm configure property stonith-enabled=true"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("name", "code", "first", "last"),
+    [
+        (
+            "changes were lost",
+            "changes-lost",
+            "`quorate history restore 4711` brings them back; services may stop or move then.",
+            "quorate history show 4711",
+        ),
+        (
+            "it has failed on the other nodes",
+            "no-other-node",
+            "`quorate explain app` tells what fails there. Mend it, then",
+            "crm resource cleanup app",
+        ),
+        (
+            "its stop has failed",
+            "fencing-disabled",
+            "`crm_mon -1` shows what has failed. Clean that up first, else the cluster fences the node",
+            "crm configure property stonith-enabled=true",
+        ),
+    ],
+)
 def test_what_needs_a_thought_between_is_no_block_to_paste(name: str, code: str, first: str, last: str) -> None:
     found = Gathered(facts=of(name), looked="")
     (paragraph,) = [each for each in text(examine(found.facts), found).split("\n\n") if f"  {code}  " in each]
@@ -81,68 +124,109 @@ def test_what_needs_a_thought_between_is_no_block_to_paste(name: str, code: str,
 
 def test_a_silent_arbiter_is_told_with_what_it_may_cost() -> None:
     places = ("quorate.toml: arbiter lock", "quorate.toml: arbiter other")
-    problems = tuple(MachineProblem(fatal=False, place=place, said="no answer", code="arbiter-faulty") for place in places)
+    problems = tuple(
+        MachineProblem(fatal=False, place=place, said="no answer", code="arbiter-faulty") for place in places
+    )
     found = examine(replace(of("the arbiter is silent"), machine=MachineFacts(problems=problems))).findings
     told = [in_words(each.what) for each in found if each.code == "arbiter-faulty"]
-    assert told == ["No answer. If a node is lost before it does, the cluster may have no quorum and stop all services", "No answer"]
+    assert told == [
+        "No answer. If a node is lost before it does, the cluster may have no quorum and stop all services",
+        "No answer",
+    ]
 
 
-@pytest.mark.parametrize(("name", "code", "severity"), [
-    ("one instance of a clone has failed", "instance-failed", W),
-    ("it has failed on the other nodes", "no-other-node", W),
-    ("it is configured for one node", "no-other-node", A),
-    ("one more lost node costs the quorum", "quorum-thin", W),
-    ("nobody watches one service", "not-managed", A),
-    ("the fence device is dead", "device-stopped", U),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("name", "code", "severity"),
+    [
+        ("one instance of a clone has failed", "instance-failed", W),
+        ("it has failed on the other nodes", "no-other-node", W),
+        ("it is configured for one node", "no-other-node", A),
+        ("one more lost node costs the quorum", "quorum-thin", W),
+        ("nobody watches one service", "not-managed", A),
+        ("the fence device is dead", "device-stopped", U),
+    ],
+)
 def test_what_would_be_down_is_found(name: str, code: str, severity: Severity) -> None:
-    assert [each.severity for each in examine(of(name)).findings if each.code == code and not each.is_down] == [severity]
+    assert [each.severity for each in examine(of(name)).findings if each.code == code and not each.is_down] == [
+        severity
+    ]
 
 
 @pytest.mark.parametrize("name", ["a service is being started", "a new service, which is looked for first"])
 def test_what_passes_by_itself_calls_nobody(name: str) -> None:
     found = Gathered(facts=of(name), looked="")
     diagnosis = examine(found.facts)
-    assert (exit_code(diagnosis, found), verdict_line(diagnosis, found)) == (0, "SOUND: nothing is missing, 1 thing is under way")
+    assert (exit_code(diagnosis, found), verdict_line(diagnosis, found)) == (
+        0,
+        "SOUND: nothing is missing, 1 thing is under way",
+    )
     more = replace(diagnosis, findings=(*diagnosis.findings, first("nobody watches one service")))
     assert (exit_code(more, found), verdict_line(more, found)) == (1, "USABLE: 1 piece of advice, 1 thing is under way")
 
 
-@pytest.mark.parametrize(("name", "lines"), [
-    ("its stop has failed", ("crm resource cleanup app",)),
-    ("all nodes are in standby", ("crm node online n1 n2 n3",)),
-    ("constraints keep it from every node", ("quorate explain app",)),
-    ("no instance of the database is promoted", ("quorate explain db-clone",)),
-    ("an option stops them all", ("crm configure property stop-all-resources=false",)),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("name", "lines"),
+    [
+        ("its stop has failed", ("crm resource cleanup app",)),
+        ("all nodes are in standby", ("crm node online n1 n2 n3",)),
+        ("constraints keep it from every node", ("quorate explain app",)),
+        ("no instance of the database is promoted", ("quorate explain db-clone",)),
+        ("an option stops them all", ("crm configure property stop-all-resources=false",)),
+    ],
+)
 def test_the_next_step_fits_the_reason(name: str, lines: tuple[str, ...]) -> None:
     assert first(name).lines == lines
 
 
-@pytest.mark.parametrize(("name", "line"), [
-    ("nobody watches one service", "crm resource manage app"),
-    ("the cluster is in maintenance", "crm configure property maintenance-mode=false"),
-    ("the other nodes are in standby", "crm node online n2 n3"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("name", "line"),
+    [
+        ("nobody watches one service", "crm resource manage app"),
+        ("the cluster is in maintenance", "crm configure property maintenance-mode=false"),
+        ("the other nodes are in standby", "crm node online n2 n3"),
+    ],
+)
 def test_what_rests_is_woken_by_one_command(name: str, line: str) -> None:
-    assert [each.lines for each in examine(of(name)).findings if each.code in ("not-managed", "no-other-node")] == [(line,)]
+    assert [each.lines for each in examine(of(name)).findings if each.code in ("not-managed", "no-other-node")] == [
+        (line,)
+    ]
 
 
 def test_a_ticket_at_the_other_site_is_told_and_calls_nobody() -> None:
     found = Gathered(facts=of("the ticket is at the other site"), looked="")
     diagnosis = examine(found.facts)
     assert [each.code for each in diagnosis.findings] == ["ticket-elsewhere"]
-    assert (exit_code(diagnosis, found), verdict_line(diagnosis, found)) == (0, "SOUND: nothing is missing, 1 thing to know")
+    assert (exit_code(diagnosis, found), verdict_line(diagnosis, found)) == (
+        0,
+        "SOUND: nothing is missing, 1 thing to know",
+    )
 
 
-@pytest.mark.parametrize(("name", "code", "what", "remedy"), [
-    ("this side has no quorum", "node-absent", "n1 does not see n2 and n3. Nobody here knows whether web still runs there",
-     "Look there first"),
-    ("no quorum, and the policy is to go on", "node-absent", "n2 and n3 are not in", "See first that the network of n1 works"),
-    ("a lost node is being fenced", "quorum-thin", "n2 is away", "Wait until the fencing has ended"),
-    ("a lost node is being fenced", "node-absent", "n2 is not in", "Wait until the fencing has ended"),
-    ("the replicas are not ready", "no-monitor", "db has no monitor for the promoted instance", "Have it looked at"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("name", "code", "what", "remedy"),
+    [
+        (
+            "this side has no quorum",
+            "node-absent",
+            "n1 does not see n2 and n3. Nobody here knows whether web still runs there",
+            "Look there first",
+        ),
+        (
+            "no quorum, and the policy is to go on",
+            "node-absent",
+            "n2 and n3 are not in",
+            "See first that the network of n1 works",
+        ),
+        ("a lost node is being fenced", "quorum-thin", "n2 is away", "Wait until the fencing has ended"),
+        ("a lost node is being fenced", "node-absent", "n2 is not in", "Wait until the fencing has ended"),
+        (
+            "the replicas are not ready",
+            "no-monitor",
+            "db has no monitor for the promoted instance",
+            "Have it looked at",
+        ),
+    ],
+)
 def test_nobody_is_sent_to_the_wrong_machine(name: str, code: str, what: str, remedy: str) -> None:
     state, more, _ = MATRIX[name]
     seen = facts(configuration=state.cib, running=Running(status=state.reply(**more)), now=NOW)
@@ -157,7 +241,12 @@ def test_the_reason_and_its_age_are_told() -> None:
 
 
 def test_what_waits_for_a_lost_node_comes_before_what_only_failed() -> None:
-    waits = Waiting(code="fencing", text="n2 was lost", command="stonith_admin --confirm n2", said=say("manager.takeover-open", node="n2"))
+    waits = Waiting(
+        code="fencing",
+        text="n2 was lost",
+        command="stonith_admin --confirm n2",
+        said=say("manager.takeover-open", node="n2"),
+    )
     state, _, _ = MATRIX["the fence device is dead, and a node is lost"]
     seen = facts(configuration=state.cib, running=Running(status=state.reply(waiting=(waits,))))
     codes = [each.code for each in examine(seen).findings]
@@ -169,8 +258,17 @@ def test_the_doctor_begins_with_what_everybody_says_first(name: str) -> None:
     """Where a service is down. Of lost nodes, quorum and a standstill the manager tells, and the doctor shows that (`waiting`)."""
     state, more, codes = MATRIX[name]
     (point, *_), findings = verdict(state.cib, NOW, state.reply(**more)), examine(of(name)).findings
-    by_manager = ("no-quorum", "quorum-ignored", "down-unseen", "down-asked", "down-fencing",
-                  "stands-still", "not-joined", "lost", "at-work")
+    by_manager = (
+        "no-quorum",
+        "quorum-ignored",
+        "down-unseen",
+        "down-asked",
+        "down-fencing",
+        "stands-still",
+        "not-joined",
+        "lost",
+        "at-work",
+    )
     if point.rank is Rank.DOWN and point.code not in by_manager:
         assert findings[0].is_down and in_words(point.said) in in_words(findings[0].what)
     elif "waiting" not in more:

@@ -72,7 +72,11 @@ CASES = [
     ("watchdog-wait-short", W, fenced(have_watchdog="true", stonith_watchdog_timeout="3s")),
     ("watchdog-wait-unused", U, fenced(settings=ARBITRATED, have_watchdog="true", stonith_watchdog_timeout="30s")),
     ("watchdog-wait-unused", W, fenced(POWER, settings=ARBITRATED, have_watchdog="true")),
-    ("watchdog-wait-unused", W, fenced(POWER, settings=SETTINGS + WATCHDOG, have_watchdog="true", stonith_watchdog_timeout="40s")),
+    (
+        "watchdog-wait-unused",
+        W,
+        fenced(POWER, settings=SETTINGS + WATCHDOG, have_watchdog="true", stonith_watchdog_timeout="40s"),
+    ),
 ]
 
 
@@ -93,13 +97,17 @@ def test_every_code_has_a_case() -> None:
         unfenced(failover_time="auto"),
         unfenced(failover_time="clean-stop"),
         unfenced(failover_time="compatible"),
-        unfenced(primitive("db", '<operations><op id="m" name="monitor" interval="9s"/></operations>', "ocf:heartbeat:galera"),
-                 failover_time="10s"),
+        unfenced(
+            primitive(
+                "db", '<operations><op id="m" name="monitor" interval="9s"/></operations>', "ocf:heartbeat:galera"
+            ),
+            failover_time="10s",
+        ),
         fenced(device("vm", "fence_vmware_rest", pcmk_host_list="n1 n2"), machine=VIRTUAL),
         fenced(have_watchdog="true", stonith_watchdog_timeout="10s"),
         stated(renewal_gap_ms=3_000),
     ],
-)  # fmt: skip
+)
 def test_a_sound_cluster_only_learns_its_promise(given: Facts) -> None:
     assert codes(given) == ["self-fencing"]
     assert finding("self-fencing", given).is_meant
@@ -107,7 +115,11 @@ def test_a_sound_cluster_only_learns_its_promise(given: Facts) -> None:
 
 def test_the_promise_is_shown_with_its_time_and_price() -> None:
     what = in_words(finding("self-fencing", unfenced(failover_time="auto")).what)
-    assert "about 10 s" in what and "each node is reset by its watchdog if it is cut off for 7 s" in what and "paused virtual" in what
+    assert (
+        "about 10 s" in what
+        and "each node is reset by its watchdog if it is cut off for 7 s" in what
+        and "paused virtual" in what
+    )
     held = GUARDED.replace('kind = "lock"', 'kind = "lock"\nhold = true')
     assert "about 18 s" in in_words(finding("self-fencing", unfenced(settings=held, failover_time="auto")).what)
 
@@ -133,7 +145,9 @@ def test_the_lines_against_shared_power_remove_the_finding() -> None:
     lines = finding("shared-power", fenced(*BMCS, settings=SETTINGS)).lines
     repaired = fenced(*BMCS, settings=PAIR + "\n".join(lines).replace("HOST", "192.0.2.9"))
     assert "shared-power" not in codes(repaired)
-    assert all(entry.promise.has_watchdog for entry in planned_promises(repaired.settings, pair_cib(WEB), repaired.options))
+    assert all(
+        entry.promise.has_watchdog for entry in planned_promises(repaired.settings, pair_cib(WEB), repaired.options)
+    )
     assert any(f":{PORT_DEFAULT}" in line for line in LOCK_SERVICE_LINES)
 
 

@@ -17,12 +17,15 @@ HOST = "30 21 0:26 / /sys/fs/cgroup rw,nosuid shared:4 - cgroup2 cgroup2 rw,nsde
 CONTAINER = "30 21 0:26 / /sys/fs/cgroup ro,nosuid - cgroup2 cgroup rw\n"
 
 
-@pytest.mark.parametrize(("mounts", "told"), [
-    (ROOT + HOST, ""),
-    (ROOT + CONTAINER, "Control groups are mounted read-only here"),
-    (ROOT + CONTAINER + HOST, ""),  # a second one, which can be written
-    (ROOT, "No control groups of version 2 are mounted here"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("mounts", "told"),
+    [
+        (ROOT + HOST, ""),
+        (ROOT + CONTAINER, "Control groups are mounted read-only here"),
+        (ROOT + CONTAINER + HOST, ""),  # a second one, which can be written
+        (ROOT, "No control groups of version 2 are mounted here"),
+    ],
+)
 def test_services_need_a_writable_mount(tmp_path: Path, mounts: str, told: str) -> None:
     (tmp_path / "mountinfo").write_text(mounts)
     machine = MachineFacts(problems=tuple(cgroup_problems(tmp_path / "mountinfo")))

@@ -39,7 +39,9 @@ def machine(code: str) -> MachineFacts:
 
 
 def codes(given: Facts) -> dict[str, Severity]:
-    return {finding.code: finding.severity for finding in diagnosed(given).findings if finding.code.startswith("storage-")}
+    return {
+        finding.code: finding.severity for finding in diagnosed(given).findings if finding.code.startswith("storage-")
+    }
 
 
 U, W = Severity.UNSAFE, Severity.WARNING
@@ -75,8 +77,6 @@ def test_every_finding_has_a_case() -> None:
     assert {*BITES, *FILES} == set(OWN) and set(OWN) <= set(CODES)
 
 
-# ---- files ----------------------------------------------------------------------------------------------------------
-
 FILTER = 'devices {\n global_filter = [ "a|^/dev/md|", "r|.*|" ]\n}\nglobal { system_id_source = "uname" }\n'
 RULE = 'KERNEL=="dm-*", ENV{DM_NAME}=="front-*", ENV{DM_UDEV_DISABLE_OTHER_RULES_FLAG}="1"\n'
 
@@ -85,7 +85,7 @@ RULE = 'KERNEL=="dm-*", ENV{DM_NAME}=="front-*", ENV{DM_UDEV_DISABLE_OTHER_RULES
 def controller(tmp_path: Path) -> Path:
     """All as it should be."""
     for name, text in {
-        "etc/lvm/lvm.conf": "# global_filter = [ \"a|.*|\" ]\n",
+        "etc/lvm/lvm.conf": '# global_filter = [ "a|.*|" ]\n',
         "etc/lvm/lvmlocal.conf": FILTER,
         "etc/udev/rules.d/56-front.rules": RULE,
         "usr/lib/udev/rules.d/64-md-raid-assembly.rules": "",

@@ -14,14 +14,26 @@ from .clusters import NOW, facts, status
 
 def fenced(state: str = "success", device: str = "power") -> FenceRecord:
     return FenceRecord(
-        id="f", target="n2", action="reboot", origin="n1", client="controller", executor="n1", device=device, state=state,
-        reason="no answer", cause="", began_at=NOW - 100, ended_at=NOW - 90,
-    )  # fmt: skip
+        id="f",
+        target="n2",
+        action="reboot",
+        origin="n1",
+        client="controller",
+        executor="n1",
+        device=device,
+        state=state,
+        reason="no answer",
+        cause="",
+        began_at=NOW - 100,
+        ended_at=NOW - 90,
+    )
 
 
 def with_n2(*, away: bool = False, **more: object) -> Facts:
     reply = status(**more)
-    nodes = tuple(replace(node, in_view=False, manager=False) if away and node.name == "n1" else node for node in reply.nodes)
+    nodes = tuple(
+        replace(node, in_view=False, manager=False) if away and node.name == "n1" else node for node in reply.nodes
+    )
     return facts(tried={}, running=Running(status=replace(reply, nodes=nodes)))
 
 
@@ -29,12 +41,17 @@ def lines(seen: Facts) -> dict[str, tuple[str, ...]]:
     return {each.code: each.lines for each in examine(seen).findings}
 
 
-@pytest.mark.parametrize(("fence", "told"), [
-    (fenced(), "n1"),
-    (fenced(device="manual"), "n1 n2"),  # a person's word says nothing of a device
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("fence", "told"),
+    [
+        (fenced(), "n1"),
+        (fenced(device="manual"), "n1 n2"),  # a person's word says nothing of a device
+    ],
+)
 def test_what_the_cluster_remembers_counts(fence: FenceRecord, told: str) -> None:
-    assert lines(with_n2(fences=(fence,)))["fencing-untested"] == tuple(f"stonith_admin --reboot {name}" for name in told.split())
+    assert lines(with_n2(fences=(fence,)))["fencing-untested"] == tuple(
+        f"stonith_admin --reboot {name}" for name in told.split()
+    )
 
 
 def test_a_failure_that_the_cluster_remembers_is_told() -> None:
@@ -48,7 +65,10 @@ def test_a_node_whose_own_cables_are_out_says_nothing_of_the_others() -> None:
     wait = Waiting(code="fencing", text=f"n2 was lost. If its power is off for certain: {confirm}", command=confirm)
     reply = status(waiting=(wait,))
     reply = replace(reply, links=tuple(replace(link, up=False) for link in reply.links))
-    out = tuple(Trouble(code="wire-send-error", text=f"{link}: eth0 has no carrier", at=NOW, link=link) for link in ("net0", "net1"))
+    out = tuple(
+        Trouble(code="wire-send-error", text=f"{link}: eth0 has no carrier", at=NOW, link=link)
+        for link in ("net0", "net1")
+    )
     first, *others = examine(facts(running=Running(status=reply, troubles=out))).findings
     assert first.code == "wire-send-error" and "n1 cannot send on net0 and net1" in in_words(first.what)
     assert not any("--confirm" in f"{in_words(each.remedy)} {each.lines}" for each in others)

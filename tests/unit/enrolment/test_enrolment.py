@@ -55,16 +55,21 @@ def text(home: Path, cluster: str = "web", nodes: tuple[str, ...] = ("n1", "n2",
     )
 
 
-# ---- the code and the text ------------------------------------------------------------------------------------------
-
-
 def test_a_code_is_read_however_it_is_typed() -> None:
     assert len(enrolment.ALPHABET) ** enrolment.CODE_LETTERS > 2**128
     plain = CODE.replace("-", "")
     assert enrolment.read_code(CODE) == enrolment.read_code(f" {plain.upper()} ") == plain.encode()
     for typed, said, text in (
-        (plain[1:], say("enrolment.code-length", count=27, wanted=28), "the code has 27 letters and digits instead of 28; type all of it"),
-        ("0l" + plain, say("enrolment.no-letter", letters=("0", "l")), "0 l is in no code; type it as `quorate invite` shows it"),
+        (
+            plain[1:],
+            say("enrolment.code-length", count=27, wanted=28),
+            "the code has 27 letters and digits instead of 28; type all of it",
+        ),
+        (
+            "0l" + plain,
+            say("enrolment.no-letter", letters=("0", "l")),
+            "0 l is in no code; type it as `quorate invite` shows it",
+        ),
     ):
         with pytest.raises(SaidError) as refused:
             enrolment.read_code(typed)
@@ -82,9 +87,6 @@ def test_the_new_file_differs_in_its_own_lines_only(tmp_path: Path) -> None:
     with pytest.raises(SaidError) as refused:
         enrolment.text_for("cluster = 1\n", {"node": "n2"})
     assert refused.value.said == say("enrolment.no-line-of-node")
-
-
-# ---- who is invited -------------------------------------------------------------------------------------------------
 
 
 def test_who_is_not_up_is_invited(tmp_path: Path) -> None:
@@ -106,9 +108,6 @@ def test_each_node_gets_the_key_once() -> None:
     assert invitation.choose("n3") and not invitation.is_over
     assert invitation.choose("n2") == "" and not invitation.is_over
     assert "has fetched its files already" in invitation.choose("n2")
-
-
-# ---- what is written ------------------------------------------------------------------------------------------------
 
 
 def offer(home: Path, cluster: str = "web") -> enrolment.Configuration:
@@ -167,9 +166,6 @@ def test_files_of_another_cluster_are_kept(tmp_path: Path) -> None:
         plan()
 
 
-# ---- the conversation -----------------------------------------------------------------------------------------------
-
-
 def test_corosyncs_key_and_file_come_along(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     both = tmp_path / "old", tmp_path / "new"
     for place in both:
@@ -211,7 +207,9 @@ class Both:
     async def run(self, visits: Callable[[], Awaitable[None]]) -> None:
         settings = Settings.parse(text(self.home), "")
         guests = [
-            invite.Guest(name=name, code=enrolment.read_code(CODES[name]), addresses=invite.addresses_of(settings, name))
+            invite.Guest(
+                name=name, code=enrolment.read_code(CODES[name]), addresses=invite.addresses_of(settings, name)
+            )
             for name in self.invitation.waiting
         ]
         listener = invite.Listener(self.invitation, guests, text(self.home), keys.of_file(KEYS), self.said.append)
@@ -246,7 +244,9 @@ def test_a_node_fetches_its_files_once(tmp_path: Path) -> None:
         return both
 
     both = asyncio.run(run())
-    assert both.invitation.is_over and "n2 (127.0.0.2) has its files" in both.said  # from the address that is configured
+    assert (
+        both.invitation.is_over and "n2 (127.0.0.2) has its files" in both.said
+    )  # from the address that is configured
     assert authkey.parse((tmp_path / "new/authkey").read_text(), "") == KEYS
     assert 'node = "n3"' in (tmp_path / "new/quorate.toml").read_text()
 
@@ -441,7 +441,13 @@ def test_a_recorded_invitation_stays_closed_when_its_code_is_known_later(tmp_pat
             async with await asyncio.start_server(record, "127.0.0.1", 0) as wire:
                 port = wire.sockets[0].getsockname()[1]
                 code = enrolment.read_code(CODES["n2"])
-                await join.fetch("127.0.0.1", port, code, lambda offered: join.judge(offered, wish, lambda _: True, "box"), wish.target)
+                await join.fetch(
+                    "127.0.0.1",
+                    port,
+                    code,
+                    lambda offered: join.judge(offered, wish, lambda _: True, "box"),
+                    wish.target,
+                )
                 await over.wait()
 
         await both.run(visits)
@@ -475,8 +481,14 @@ def test_an_older_version_gets_no_key_and_both_sides_say_why(tmp_path: Path) -> 
         return both, answers[0]
 
     both, answer = asyncio.run(run())
-    assert len(answer) == 48 and not answer.startswith(b"quorate-enrol-1\n")  # "it does not speak as an invitation of this version does"
-    assert "its quorate is older" in both.said[0] and "Install this version there" in both.said[0] and both.invitation.wrong == 0
+    assert len(answer) == 48 and not answer.startswith(
+        b"quorate-enrol-1\n"
+    )  # "it does not speak as an invitation of this version does"
+    assert (
+        "its quorate is older" in both.said[0]
+        and "Install this version there" in both.said[0]
+        and both.invitation.wrong == 0
+    )
 
 
 def test_an_older_version_that_invites_is_not_asked_for_the_key(tmp_path: Path) -> None:
@@ -489,7 +501,9 @@ def test_an_older_version_that_invites_is_not_asked_for_the_key(tmp_path: Path) 
     async def run() -> None:
         both = Both(tmp_path, ["n2"])
         async with await asyncio.start_server(older, "127.0.0.1", both.port):
-            with pytest.raises(CommandFailed, match="its quorate is older. Then install this version there first") as caught:
+            with pytest.raises(
+                CommandFailed, match="its quorate is older. Then install this version there first"
+            ) as caught:
                 await both.fetch("n2")
             assert caught.value.code == Exit.PROTOCOL
 
@@ -533,9 +547,6 @@ def test_files_that_could_not_be_written_are_said_on_both_sides(tmp_path: Path) 
     assert not (tmp_path / "new/quorate.toml").exists()
 
 
-# ---- as it is typed -------------------------------------------------------------------------------------------------
-
-
 @contextmanager
 def quorate(home: Path, *arguments: str, **more: Any) -> Iterator[subprocess.Popen[str]]:
     environ = {**os.environ, "QUORATE_CONFIG": str(home / "quorate.toml")}
@@ -573,7 +584,9 @@ def test_a_second_node_by_two_commands(tmp_path: Path) -> None:
         places = ["--key-file", f"{new}/authkey", "--state-dir", f"{new}/lib", "--run-dir", f"{new}/run"]
         with quorate(new, *typed, *places) as joining:
             said, _ = joining.communicate(timeout=PATIENCE)
-        assert joining.returncode == 0 and "written for node n2 of cluster web" in said and "quorate check" in said, said
+        assert joining.returncode == 0 and "written for node n2 of cluster web" in said and "quorate check" in said, (
+            said
+        )
         assert said.count("every user of this machine can see a code in a command line") == 1
         told, _ = inviting.communicate(timeout=PATIENCE)
     assert inviting.returncode == 0 and "n2 (127.0.0.2) has its files" in told
@@ -600,23 +613,43 @@ def test_the_code_comes_from_standard_input_or_a_terminal_that_does_not_show_it(
         while "Ctrl-C" not in said:
             said += shown.read(4096).decode()
         assert f"    quorate join --port {port} 127.0.0.1\r\n" in said
-        codes = dict(zip(re.findall(r"on (\w+), as root", said), re.findall(r"^    ([a-z2-9-]{34})\r$", said, re.M), strict=True))
+        codes = dict(
+            zip(re.findall(r"on (\w+), as root", said), re.findall(r"^    ([a-z2-9-]{34})\r$", said, re.M), strict=True)
+        )
         assert codes.keys() == {"n2", "n3"}
         for node, code in codes.items():
             new = tmp_path / node
-            places = ["--key-file", f"{new}/authkey", "--state-dir", f"{new}/lib", "--run-dir", f"{new}/run", "--node", node]
+            places = [
+                "--key-file",
+                f"{new}/authkey",
+                "--state-dir",
+                f"{new}/lib",
+                "--run-dir",
+                f"{new}/run",
+                "--node",
+                node,
+            ]
             if node == "n2":
                 with quorate(new, "join", "--port", port, "127.0.0.1", *places, stdin=subprocess.PIPE) as joining:
                     told, _ = joining.communicate(f"{code}\n", timeout=PATIENCE)
             else:
-                with quorate(new, "join", "--port", port, "127.0.0.1", *places, stdin=keyboard, start_new_session=True) as joining:
-                    assert joining.stdout is not None and joining.stdout.read(5) == "Code:"  # what is typed earlier is thrown away
+                with quorate(
+                    new, "join", "--port", port, "127.0.0.1", *places, stdin=keyboard, start_new_session=True
+                ) as joining:
+                    assert (
+                        joining.stdout is not None and joining.stdout.read(5) == "Code:"
+                    )  # what is typed earlier is thrown away
                     os.write(person, f"{code}\n".encode())
                     told, _ = joining.communicate(timeout=PATIENCE)
                 os.set_blocking(person, False)
                 with suppress(BlockingIOError):
                     assert code.encode() not in os.read(person, 4096)
-            assert joining.returncode == 0 and f"written for node {node}" in told and code not in told and "warning" not in told, told
+            assert (
+                joining.returncode == 0
+                and f"written for node {node}" in told
+                and code not in told
+                and "warning" not in told
+            ), told
         inviting.wait(PATIENCE)
     assert inviting.returncode == 0
     for each in (terminal, person, keyboard):
@@ -635,7 +668,9 @@ def test_an_invitation_is_withdrawn_by_ctrl_c(tmp_path: Path) -> None:
     assert inviting.returncode == 1 and "withdrawn, and n3 did not get its files" in said and "Traceback" not in said
 
 
-def test_join_without_a_line_says_where_it_comes_from(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_join_without_a_line_says_where_it_comes_from(
+    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(sys, "stdin", io.StringIO())
     for words in ([], ["127.0.0.1"], ["127.0.0.1", "hello"]):
         with pytest.raises(SystemExit) as caught:

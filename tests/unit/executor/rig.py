@@ -54,7 +54,7 @@ class ExecutorRig(Rig):
                 rights=rights,
                 boot_ids=(),
                 incarnation=1,
-            )  # fmt: skip
+            )
         )
 
     def commit(self, entry: ActionRequest | ActionCancel | HistoryCleared) -> list[fx.Effect]:
@@ -75,10 +75,20 @@ numbers = iter(range(1, 1_000_000))
 
 def request(operation: str = "start", interval_ms: int = 0, resource: str = "r", **more: object) -> ActionRequest:
     values: dict[str, object] = {
-        "key": f"{next(numbers)}:1:0:u", "node": "a", "executor": "a", "resource": resource, "agent_class": "ocf",
-        "provider": "p", "agent": "d", "operation": operation, "interval_ms": interval_ms, "timeout_ms": 20_000,
-        "target_rc": 0, "parameters": {"foo": "1"}, "meta": {"timeout": "20000"},
-    }  # fmt: skip
+        "key": f"{next(numbers)}:1:0:u",
+        "node": "a",
+        "executor": "a",
+        "resource": resource,
+        "agent_class": "ocf",
+        "provider": "p",
+        "agent": "d",
+        "operation": operation,
+        "interval_ms": interval_ms,
+        "timeout_ms": 20_000,
+        "target_rc": 0,
+        "parameters": {"foo": "1"},
+        "meta": {"timeout": "20000"},
+    }
     return ActionRequest(**(values | more))  # type: ignore[arg-type]
 
 

@@ -18,9 +18,20 @@ RELOAD, RELOAD_AGENT = '<action name="reload"/>', '<action name="reload-agent"/>
 
 def request(operation: str) -> ActionRequest:
     return ActionRequest(
-        key="1:1:0:u", node="a", executor="a", resource="r", agent_class="ocf", provider="p", agent="x", operation=operation,
-        interval_ms=0, timeout_ms=20_000, target_rc=0, parameters={}, meta={},
-    )  # fmt: skip
+        key="1:1:0:u",
+        node="a",
+        executor="a",
+        resource="r",
+        agent_class="ocf",
+        provider="p",
+        agent="x",
+        operation=operation,
+        interval_ms=0,
+        timeout_ms=20_000,
+        target_rc=0,
+        parameters={},
+        meta={},
+    )
 
 
 @pytest.mark.parametrize(

@@ -19,15 +19,21 @@ def test_a_device_is_registered_by_its_start() -> None:
     monitor = rig.commit(device("monitor", 60_000))
     assert result(rig.exit(only(monitor, fx.RunFenceAgent), 2)).rc == 1
     stopped = rig.commit(device("stop"))
-    assert result(stopped).rc == 0 and not rig.executor._devices.is_registered(("a", "fd")) and not all_of(stopped, fx.RunFenceAgent)
+    assert (
+        result(stopped).rc == 0
+        and not rig.executor._devices.is_registered(("a", "fd"))
+        and not all_of(stopped, fx.RunFenceAgent)
+    )
 
 
 def test_a_device_that_fails_says_why() -> None:
     """As fence_ipmilan of fence-agents 4.12 says it."""
     rig = ExecutorRig()
-    said = ("/usr/sbin/fence_ipmilan:5: DeprecationWarning: 'pipes' is deprecated\n  from pipes import quote\n"
-            "2026-12-20 10:21:05,685 ERROR: Failed: You have to enter fence address\n\n"
-            "2026-12-20 10:21:05,690 ERROR: Please use '-h' for usage\n\n")
+    said = (
+        "/usr/sbin/fence_ipmilan:5: DeprecationWarning: 'pipes' is deprecated\n  from pipes import quote\n"
+        "2026-12-20 10:21:05,685 ERROR: Failed: You have to enter fence address\n\n"
+        "2026-12-20 10:21:05,690 ERROR: Please use '-h' for usage\n\n"
+    )
     told = result(rig.exit(only(rig.commit(device("start")), fx.RunFenceAgent), 1, errors=said))
     assert (told.rc, told.reason) == (1, "You have to enter fence address")
 
@@ -46,4 +52,6 @@ def test_the_time_is_told_that_the_agent_had() -> None:
     start = only(rig.commit(device("start", pcmk_monitor_timeout="90s")), fx.RunFenceAgent)
     errors = "WARNING:root:Parse error: Ignoring unknown option 'nodeid=2'\n\n2026-12-20 10:21:05,685 INFO: asking 10.0.0.9\n"
     told = result(rig.exit(start, 1, timed_out=True, errors=errors))
-    assert told.reason == "Fence agent did not complete within 90s; pcmk_monitor_timeout makes it longer; asking 10.0.0.9"
+    assert (
+        told.reason == "Fence agent did not complete within 90s; pcmk_monitor_timeout makes it longer; asking 10.0.0.9"
+    )

@@ -11,8 +11,6 @@ from tests.rig import only
 
 from .rig import ExecutorRig, request, result
 
-# ---- fence devices ---------------------------------------------------------------------------------------------------
-
 
 @pytest.mark.parametrize("given", [{}, {"ip": "10.0.0.2"}])
 @pytest.mark.parametrize("operation", ["stop", "demote"])
@@ -27,7 +25,14 @@ def test_what_ends_gets_the_parameters_that_it_runs_with(operation: str, given: 
 def test_what_ends_is_told_that_it_is_a_clone() -> None:
     """Without master_max the stop of heartbeat:pgsql with rep_mode answers 0 and leaves the server running."""
     clone = {"clone": "0", "clone_max": "2", "notify": "true", "master_max": "1", "promoted_max": "1"}
-    start = {"name": "start", "on_fail": "restart", "notify_start_uname": "a", "on_node": "a", "timeout": "60000", **clone}
+    start = {
+        "name": "start",
+        "on_fail": "restart",
+        "notify_start_uname": "a",
+        "on_node": "a",
+        "timeout": "60000",
+        **clone,
+    }
     rig = ExecutorRig()
     rig.done(request("start", resource="database", timeout_ms=60_000, meta=start))
     run = only(rig.commit(request("stop", resource="database", meta={"on_node": "a"})), fx.RunAgent)
@@ -52,7 +57,11 @@ def test_a_manager_that_is_started_again_looks_for_what_was_started() -> None:
     rig.executor.recall([request("start", parameters={"ip": "10.0.0.1"})])
     run = only(rig.commit(changed), fx.RunAgent)
     assert run.parameters == {"ip": "10.0.0.1"}
-    assert result(rig.exit(run)).digest == request_digest(request("monitor", parameters={"ip": "10.0.0.1"})) != request_digest(changed)
+    assert (
+        result(rig.exit(run)).digest
+        == request_digest(request("monitor", parameters={"ip": "10.0.0.1"}))
+        != request_digest(changed)
+    )
 
 
 def test_after_a_refresh_a_probe_says_with_what_it_runs() -> None:
@@ -102,9 +111,6 @@ def test_a_stop_after_a_reload_gets_what_was_reloaded() -> None:
     rig.done(request("start", parameters={"ip": "10.0.0.1"}))
     rig.done(request("reload-agent", parameters={"ip": "10.0.0.2"}))
     assert only(rig.commit(request("stop", parameters={})), fx.RunAgent).parameters == {"ip": "10.0.0.2"}
-
-
-# ---- stopping everything ---------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("known_by", ["start", "monitor"])

@@ -14,8 +14,6 @@ from tests.rig import all_of, only
 
 from .rig import ExecutorRig, device, request, result
 
-# ---- single actions --------------------------------------------------------------------------------------------------
-
 
 def test_an_action_runs_and_its_result_is_logged() -> None:
     rig = ExecutorRig()
@@ -156,9 +154,6 @@ def test_too_many_agents_wait_but_stops_do_not() -> None:
     assert only(rig.exit(runs[0], rc=7), fx.RunAgent).resource == "more"
 
 
-# ---- rights ----------------------------------------------------------------------------------------------------------
-
-
 @pytest.mark.parametrize("operation", ["start", "promote", "migrate_from"])
 def test_without_the_right_nothing_is_brought_to_life(operation: str) -> None:
     rig = ExecutorRig(take_over=False)
@@ -176,9 +171,12 @@ def test_what_ends_or_watches_is_always_allowed(operation: str) -> None:
 
 @pytest.mark.parametrize("agent_class", ["ocf", "stonith"])
 @pytest.mark.parametrize(
-    ("requires", "has_quorum", "begins"), [("quorum", True, True), ("quorum", False, False), ("nothing", False, True), ("", False, False)]
+    ("requires", "has_quorum", "begins"),
+    [("quorum", True, True), ("quorum", False, False), ("nothing", False, True), ("", False, False)],
 )
-def test_the_right_of_a_start_follows_from_its_resource(requires: str, has_quorum: bool, begins: bool, agent_class: str) -> None:
+def test_the_right_of_a_start_follows_from_its_resource(
+    requires: str, has_quorum: bool, begins: bool, agent_class: str
+) -> None:
     """A DC of an earlier release names no right: then the usual one counts."""
     rig = ExecutorRig()
     rig.rights(take_over=False, keep=has_quorum, fence=has_quorum)
@@ -228,9 +226,6 @@ def test_what_moved_away_is_not_held_any_more() -> None:
     rig.rights(take_over=False)
     rig.done(request("migrate_to"))
     assert result(rig.commit(request())).rc == 99
-
-
-# ---- stopping everything ---------------------------------------------------------------------------------------------
 
 
 def test_a_late_end_of_an_unknown_run_is_harmless() -> None:

@@ -31,7 +31,9 @@ class Node(ExecutorRig):
     def __init__(self, recovery="restart", *, is_remote=False, interval_s=60, **monitor):
         self.logged, self.runs, self.codes, self.flags = [], [], {}, {}
         super().__init__()
-        self.executor = Executor("a", lambda resource: 20_000, predict_recovery=lambda monitor: recovery, is_remote=is_remote)
+        self.executor = Executor(
+            "a", lambda resource: 20_000, predict_recovery=lambda monitor: recovery, is_remote=is_remote
+        )
         self.give(ev.Started(boot_id="b", incarnation=1, stored=NOTHING, wall=5_000))
         self.rights(take_over=True)
         self.began = self.now + 10 * SECOND
@@ -70,16 +72,30 @@ class Node(ExecutorRig):
         self.now = end
 
     def results(self, operation):
-        return [(at, entry.rc) for at, entry in self.logged if isinstance(entry, ActionResult) and entry.operation == operation]
+        return [
+            (at, entry.rc)
+            for at, entry in self.logged
+            if isinstance(entry, ActionResult) and entry.operation == operation
+        ]
 
     def clearings(self):
         return [(at, entry.operation) for at, entry in self.logged if isinstance(entry, HistoryCleared)]
 
 
-@pytest.mark.parametrize(("event", "recovery", "rc", "counts_at"), [
-    (CRASHED, "restart", 7, 0), (CRASHED, "move", 7, 0), (CRASHED, "lasting", 7, 0), (UNKNOWN, "restart", 7, 0), (UNKNOWN, "move", 7, 61),
-    (STOPPED, "restart", 7, 110), (STOPPED, "lasting", 7, 110), (UNKNOWN, "restart", 6, 110), (CRASHED, "polled", 7, 110),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("event", "recovery", "rc", "counts_at"),
+    [
+        (CRASHED, "restart", 7, 0),
+        (CRASHED, "move", 7, 0),
+        (CRASHED, "lasting", 7, 0),
+        (UNKNOWN, "restart", 7, 0),
+        (UNKNOWN, "move", 7, 61),
+        (STOPPED, "restart", 7, 110),
+        (STOPPED, "lasting", 7, 110),
+        (UNKNOWN, "restart", 6, 110),
+        (CRASHED, "polled", 7, 110),
+    ],
+)
 def test_when_a_failure_counts(event, recovery, rc, counts_at):
     node = Node(recovery, interval_s=120)
     node.lose_service(event, rc)
@@ -224,9 +240,14 @@ def test_a_service_that_comes_back_after_it_has_left_is_probed_by_the_cluster():
     assert node.clearings() == [(10, None)] and node.executor.active() == ("r",) and node.runs[-1] == (10, "monitor")
 
 
-@pytest.mark.parametrize(("event", "is_back", "runs", "clearings"), [
-    (UNKNOWN, True, ["monitor", "stop"], [(70, None)]), (UNKNOWN, False, ["monitor", "stop"], []), (CRASHED, True, ["stop"], []),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("event", "is_back", "runs", "clearings"),
+    [
+        (UNKNOWN, True, ["monitor", "stop"], [(70, None)]),
+        (UNKNOWN, False, ["monitor", "stop"], []),
+        (CRASHED, True, ["stop"], []),
+    ],
+)
 def test_a_service_that_comes_back_before_its_stop_has_not_failed(event, is_back, runs, clearings):
     node = Node("move", interval_s=120)
     node.lose_service(event)
@@ -259,11 +280,18 @@ def predict(meta, failures=0, **monitor):
     return predict_recovery(cib, request("monitor", 60_000, **monitor))
 
 
-@pytest.mark.parametrize(("meta", "failures", "recovery"), [
-    ({}, 5, "restart"), ({"migration-threshold": "1"}, 0, "move"), ({"migration-threshold": "3"}, 1, "restart"),
-    ({"migration-threshold": "3"}, 2, "move"), ({"migration-threshold": "0"}, 9, "restart"), ({"monitor-on-event": "No"}, 0, "polled"),
-    ({"migration-threshold": "1", "multiple-active": "block"}, 0, "lasting"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("meta", "failures", "recovery"),
+    [
+        ({}, 5, "restart"),
+        ({"migration-threshold": "1"}, 0, "move"),
+        ({"migration-threshold": "3"}, 1, "restart"),
+        ({"migration-threshold": "3"}, 2, "move"),
+        ({"migration-threshold": "0"}, 9, "restart"),
+        ({"monitor-on-event": "No"}, 0, "polled"),
+        ({"migration-threshold": "1", "multiple-active": "block"}, 0, "lasting"),
+    ],
+)
 def test_what_one_more_failure_would_cost(meta, failures, recovery):
     assert predict(meta, failures) == recovery
 

@@ -27,13 +27,21 @@ def said(effects: list[fx.Effect]) -> list[tuple[str, str]]:
     ("event", "rc", "reason"),
     [
         ({"errors": f"trying\n{MOUNT}\n"}, 1, f"trying; {MOUNT}"),
-        ({"errors": f"ocf-exit-reason:early\n{MOUNT}\nocf-exit-reason:no mount\n", "reason": "no mount"}, 1, f"no mount; {MOUNT}"),
+        (
+            {"errors": f"ocf-exit-reason:early\n{MOUNT}\nocf-exit-reason:no mount\n", "reason": "no mount"},
+            1,
+            f"no mount; {MOUNT}",
+        ),
         ({"errors": "ocf-exit-reason:no mount\n", "reason": "no mount"}, 1, "no mount"),
         ({}, 1, ""),
         ({}, 5, ""),
         ({"exit_code": 150}, 5, "exit code 150"),
         ({"exit_code": 127, "errors": "line 7: mysqld: not found"}, 127, "exit code 127; line 7: mysqld: not found"),
-        ({"timed_out": True, "errors": "waiting for 10.0.0.1"}, 1, "Resource agent did not complete within 20s; waiting for 10.0.0.1"),
+        (
+            {"timed_out": True, "errors": "waiting for 10.0.0.1"},
+            1,
+            "Resource agent did not complete within 20s; waiting for 10.0.0.1",
+        ),
         ({"errors": "a warning"}, 0, ""),
     ],
 )
@@ -48,7 +56,10 @@ def test_however_much_an_agent_gives_as_its_reason_the_log_gets_little() -> None
 
 def test_an_init_script_says_it_on_standard_output() -> None:
     start = request("start", agent_class="lsb", provider=None)
-    assert result(ExecutorRig().done(start, 1, output="Starting web: web\nno such user\n")).reason == "Starting web: web; no such user"
+    assert (
+        result(ExecutorRig().done(start, 1, output="Starting web: web\nno such user\n")).reason
+        == "Starting web: web; no such user"
+    )
     assert result(ExecutorRig().done(request("start"), 1, output="Starting web")).reason == ""
 
 
@@ -83,9 +94,16 @@ def fired(timer: fx.SetTimer) -> ev.TimerFired:
 
 def test_what_is_long_keeps_its_beginning_and_its_end() -> None:
     told = in_full("", None, "psql: error: " + "x" * 500 + " password authentication failed")
-    assert len(told) == REASON_ROOM and told.startswith("psql: error: ") and told.endswith("password authentication failed")
+    assert (
+        len(told) == REASON_ROOM
+        and told.startswith("psql: error: ")
+        and told.endswith("password authentication failed")
+    )
     own = "r" * 200
-    assert in_full(own, None, "y" * 500).startswith(f"{own}; yyy") and len(in_full(own, None, "y" * 500)) == 202 + ADDED_ROOM
+    assert (
+        in_full(own, None, "y" * 500).startswith(f"{own}; yyy")
+        and len(in_full(own, None, "y" * 500)) == 202 + ADDED_ROOM
+    )
     logged = for_log("\n".join(str(number) for number in range(LOG_LINES_MAX + 5)))
     assert logged[0] == "(5 earlier lines are left out)" and logged[1] == "5" and len(logged) == LOG_LINES_MAX + 1
 
@@ -105,21 +123,34 @@ VAGUE = "Unable to obtain correct plug status or plug is not available"
     ("errors", "cause"),
     [
         ("", ""),
-        (f"2026-01-02 10:00:00,123 ERROR: Failed: {VAGUE}\n\n",
-         f"{VAGUE}; with verbose=1 the agent says why"),
-        ("2026-01-02 10:00:00,100 DEBUG: 1  Error: Unable to establish IPMI v2 / RMCP+ session\n\n"
-         f"2026-01-02 10:00:00,123 ERROR: Failed: {VAGUE}\n", f"{VAGUE}: 1 Error: Unable to establish IPMI v2 / RMCP+ session"),
-        ("2026-01-02 10:00:00,123 ERROR: Failed: You have to set login name\n\n2026-01-02 10:00:00,124 ERROR: Please use '-h' for usage\n",
-         "You have to set login name"),
-        ("ERROR:root:Unable to connect/login to fencing device\nsys:1: ResourceWarning: unclosed file\n",
-         "Unable to connect/login to fencing device"),
-        ("/usr/lib/python3/dist-packages/urllib3/connectionpool.py:1062: InsecureRequestWarning: Unverified HTTPS request is being made\n"
-         "  warnings.warn(\n", ""),
-        ('Traceback (most recent call last):\n  File "/usr/sbin/fence_x", line 9, in <module>\n    main()\nOSError: no route to host\n',
-         "OSError: no route to host"),
+        (f"2026-01-02 10:00:00,123 ERROR: Failed: {VAGUE}\n\n", f"{VAGUE}; with verbose=1 the agent says why"),
+        (
+            "2026-01-02 10:00:00,100 DEBUG: 1  Error: Unable to establish IPMI v2 / RMCP+ session\n\n"
+            f"2026-01-02 10:00:00,123 ERROR: Failed: {VAGUE}\n",
+            f"{VAGUE}: 1 Error: Unable to establish IPMI v2 / RMCP+ session",
+        ),
+        (
+            "2026-01-02 10:00:00,123 ERROR: Failed: You have to set login name\n\n2026-01-02 "
+            "10:00:00,124 ERROR: Please use '-h' for usage\n",
+            "You have to set login name",
+        ),
+        (
+            "ERROR:root:Unable to connect/login to fencing device\nsys:1: ResourceWarning: unclosed file\n",
+            "Unable to connect/login to fencing device",
+        ),
+        (
+            "/usr/lib/python3/dist-packages/urllib3/connectionpool.py:1062: InsecureRequestWarning: "
+            "Unverified HTTPS request is being made\n"
+            "  warnings.warn(\n",
+            "",
+        ),
+        (
+            'Traceback (most recent call last):\n  File "/usr/sbin/fence_x", line 9, in <module>\n    main()\nOSError: no route to host\n',
+            "OSError: no route to host",
+        ),
         ("Warning: the plug is locked\n", "Warning: the plug is locked"),
     ],
-)  # fmt: skip
+)
 def test_what_a_fence_agent_writes_at_every_run_is_no_cause(errors: str, cause: str) -> None:
     assert last_words(IPMILAN + errors) == cause
     assert last_words(errors + IPMILAN) == cause
@@ -132,16 +163,28 @@ def test_what_the_agent_calls_an_error_comes_first() -> None:
     mistake = 'unknown directive "nonsense" in /etc/nginx/nginx.conf:84 nginx: configuration file /etc/nginx/nginx.conf test failed'
     errors = f"ERROR: 2026/01/02 10:00:00 [emerg] 16#16: {mistake}\n{unrelated}\n{unrelated}\n"
     assert in_full("", None, errors) == f"[emerg] 16#16: {mistake}"
-    assert in_full("", None, f"WARNING: it is slow\nERROR: no device\nmount: {unrelated}") == f"no device; it is slow; mount: {unrelated}"
+    assert (
+        in_full("", None, f"WARNING: it is slow\nERROR: no device\nmount: {unrelated}")
+        == f"no device; it is slow; mount: {unrelated}"
+    )
 
 
 def test_what_comes_too_late_names_the_option_that_gives_more_time() -> None:
     assert in_words(too_late("reboot", 60_000, IPMILAN)) == "timed out after 60 s; pcmk_reboot_timeout makes it longer"
-    assert in_words(too_late("off", 1_500, "no route")) == "timed out after 1.5 s: no route; pcmk_off_timeout makes it longer"
+    assert (
+        in_words(too_late("off", 1_500, "no route"))
+        == "timed out after 1.5 s: no route; pcmk_off_timeout makes it longer"
+    )
 
 
-BANNER = "Example Server 4.4.3\nCopyright 2004-2022 its authors.\nAll rights reserved.\n" + "Reading /etc/example/error.conf\n" * 2
-ADVICE = "".join(f"\nIf you think that this is a bug, read page {page} of the manual first." for page in range(4)) + "\nexiting."
+BANNER = (
+    "Example Server 4.4.3\nCopyright 2004-2022 its authors.\nAll rights reserved.\n"
+    + "Reading /etc/example/error.conf\n" * 2
+)
+ADVICE = (
+    "".join(f"\nIf you think that this is a bug, read page {page} of the manual first." for page in range(4))
+    + "\nexiting."
+)
 
 
 @pytest.mark.parametrize(
@@ -166,7 +209,9 @@ def test_an_error_between_a_banner_and_advice_is_kept(cause: str, own: str, is_j
 def test_an_error_in_the_middle_does_not_displace_those_at_the_ends() -> None:
     filler = "and so on " * 30
     reason = in_full("", None, f"start failed: {filler}Cannot read /etc/key {filler}FATAL: no password")
-    assert reason.startswith("start failed") and "Cannot read /etc/key" in reason and reason.endswith("FATAL: no password")
+    assert (
+        reason.startswith("start failed") and "Cannot read /etc/key" in reason and reason.endswith("FATAL: no password")
+    )
 
 
 def test_the_log_and_a_long_reason_of_the_agent_keep_the_error_too() -> None:

@@ -10,8 +10,6 @@ from tests.rig import all_of, only
 
 from .rig import ExecutorRig, cancel, request, result
 
-# ---- monitors --------------------------------------------------------------------------------------------------------
-
 
 def test_a_monitor_comes_back_and_reports_changes_only() -> None:
     rig = ExecutorRig()
@@ -100,9 +98,6 @@ def test_refreshed_history_ends_monitors_and_cleaned_failures_are_news_again() -
     assert result(rig.exit(run, 7)).rc == 7
     rig.commit(HistoryCleared(request="c", node="b", resource="r"))
     assert only(rig.commit(HistoryCleared(request="d", node="a", resource="r")), fx.CancelTimer)
-
-
-# ---- metadata and digests --------------------------------------------------------------------------------------------
 
 
 def test_monitors_go_on_when_the_history_of_fencing_is_cleared() -> None:

@@ -134,10 +134,15 @@ def test_events_of_other_services_and_of_no_service_begin_nothing() -> None:
         assert rig.give(ev.ServiceNews(about=about, name=name)) == []  # type: ignore[arg-type]
 
 
-@pytest.mark.parametrize(("about", "parameter", "told"), [
-    ("address", "10.0.0.5", "10.0.0.5"), ("address", "10.0.0.5/24", "10.0.0.5"), ("address", "2001:DB8:0::5", "2001:db8::5"),
-    ("mount", "/srv/data/", "/srv/data"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("about", "parameter", "told"),
+    [
+        ("address", "10.0.0.5", "10.0.0.5"),
+        ("address", "10.0.0.5/24", "10.0.0.5"),
+        ("address", "2001:DB8:0::5", "2001:db8::5"),
+        ("mount", "/srv/data/", "/srv/data"),
+    ],
+)
 def test_an_address_or_a_mount_concerns_who_has_it_among_the_parameters(about: str, parameter: str, told: str) -> None:
     rig = Served(parameters={"it": parameter})
     assert rig.next_run(rig.give(ev.ServiceNews(about=about, name=told))).operation == "monitor"  # type: ignore[arg-type]

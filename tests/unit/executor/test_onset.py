@@ -61,7 +61,9 @@ class Monitored(ExecutorRig):
         (ev.ServiceNews(about="mount", name="/srv"), {"parameters": {"directory": "/srv/"}}, "mount"),
     ],
 )
-def test_a_failure_names_its_event_even_if_the_answer_was_held_back(news: ev.ServiceNews, fields: dict[str, object], kind: str) -> None:
+def test_a_failure_names_its_event_even_if_the_answer_was_held_back(
+    news: ev.ServiceNews, fields: dict[str, object], kind: str
+) -> None:
     rig = Monitored(**fields)
     at = rig.report(news)
     event = rig.fail()

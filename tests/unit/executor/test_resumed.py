@@ -13,9 +13,19 @@ from quorate.model.entries import ActionRequest
 
 def request(resource: str, **more: str) -> ActionRequest:
     return ActionRequest(
-        key=f"1:1:0:{resource}", node="n1", executor="n1", resource=resource, agent_class=more.get("agent_class", "ocf"),
-        provider=None, agent="Dummy", operation="start", interval_ms=0, timeout_ms=20_000, target_rc=0, parameters={},
-    )  # fmt: skip
+        key=f"1:1:0:{resource}",
+        node="n1",
+        executor="n1",
+        resource=resource,
+        agent_class=more.get("agent_class", "ocf"),
+        provider=None,
+        agent="Dummy",
+        operation="start",
+        interval_ms=0,
+        timeout_ms=20_000,
+        target_rc=0,
+        parameters={},
+    )
 
 
 def test_numbers_and_fence_devices_go_on() -> None:

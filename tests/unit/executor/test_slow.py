@@ -25,7 +25,9 @@ CURL = ProcessSample(
 SILENT = WaitSample(first=7, window_ms=1000, processes=(CURL,))
 SHELL = ProcessSample(pid=7, parent=6, name="sh", states="RRRR", ran_ms=30, waited_ms=900)
 STARVED = WaitSample(first=7, window_ms=1000, processes=(SHELL,), answered_ms=40)
-NOTHING_KNOWN = WaitSample(first=7, window_ms=1000, processes=(ProcessSample(pid=7, parent=6, name="java", states="SSSS", call="futex"),))
+NOTHING_KNOWN = WaitSample(
+    first=7, window_ms=1000, processes=(ProcessSample(pid=7, parent=6, name="java", states="SSSS", call="futex"),)
+)
 WAITED = "curl (PID 7) waited for an answer from 10.0.0.9:80"
 
 
@@ -40,7 +42,9 @@ def late(rig: ExecutorRig, run: fx.RunAgent, *looks: WaitSample, **more: object)
 def test_the_history_says_what_a_start_waited_for() -> None:
     rig = ExecutorRig()
     ended = result(late(rig, only(rig.commit(request()), fx.RunAgent), SILENT, errors="ERROR: no page\n"))
-    assert ended.reason.startswith(f"Resource agent did not complete within 20s: {WAITED}") and "no page" in ended.reason
+    assert (
+        ended.reason.startswith(f"Resource agent did not complete within 20s: {WAITED}") and "no page" in ended.reason
+    )
     assert in_words(ended.said) == ended.reason  # type: ignore[arg-type]
 
 

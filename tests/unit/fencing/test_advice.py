@@ -25,22 +25,56 @@ WATCHDOG = {"stonith-watchdog-timeout": "10s", "have-watchdog": "true"}
     [
         (device("f", pcmk_host_list="n1 n2"), "", {}, ["node n3 cannot be fenced: no device has it in pcmk_host_list"]),
         (device("f", pcmk_host_map="n1:1;n2:2;n9:3") + device("g"), "", {}, ["f: there is no node n9"]),
-        (GOOD, '<fencing-level id="l" target="n3" index="1" devices="f,g"/>', {},
-         ["l: g is no fence device that is enabled", "node n3 cannot be fenced: none of its fencing levels"]),
-        (device("f", pcmk_host_list="n1 n2") + device("g", pcmk_host_list="n3"), LEVEL.format("f"), {},
-         ["f is in a fencing level of n3 and does not have it in pcmk_host_list", "n3 cannot be fenced: none of its fencing levels"]),
-        (device("f", pcmk_host_list="n1 n2") + device("g", pcmk_host_list="n3"), LEVEL.format("f") + LEVEL_2, {},
-         ["f is in a fencing level of n3 and does not have it"]),
+        (
+            GOOD,
+            '<fencing-level id="l" target="n3" index="1" devices="f,g"/>',
+            {},
+            ["l: g is no fence device that is enabled", "node n3 cannot be fenced: none of its fencing levels"],
+        ),
+        (
+            device("f", pcmk_host_list="n1 n2") + device("g", pcmk_host_list="n3"),
+            LEVEL.format("f"),
+            {},
+            [
+                "f is in a fencing level of n3 and does not have it in pcmk_host_list",
+                "n3 cannot be fenced: none of its fencing levels",
+            ],
+        ),
+        (
+            device("f", pcmk_host_list="n1 n2") + device("g", pcmk_host_list="n3"),
+            LEVEL.format("f") + LEVEL_2,
+            {},
+            ["f is in a fencing level of n3 and does not have it"],
+        ),
         (device("f", pcmk_host_list="n1 n2 n3"), LEVEL.format("watchdog"), WATCHDOG, []),
-        (device("f", pcmk_host_list="n1 n2"), LEVEL.format("f"), WATCHDOG,
-         ["f is in a fencing level of n3", "n3 cannot be fenced: none of its fencing levels"]),  # then watchdogs do not count
+        (
+            device("f", pcmk_host_list="n1 n2"),
+            LEVEL.format("f"),
+            WATCHDOG,
+            ["f is in a fencing level of n3", "n3 cannot be fenced: none of its fencing levels"],
+        ),  # then watchdogs do not count
         (GOOD, '<fencing-level id="l" target-pattern="n(" index="1" devices="f"/>', {}, ["is no regular expression"]),
-        (device("f", pcmk_host_list="n1 n2 n3", pcmk_off_timeout="soon"), "", {}, ["=soon is no time; stonith-timeout is used"]),
-        (device("f", pcmk_host_list="n1 n2 n3", pcmk_list_timeout="soon"), "", {}, ["pcmk_list_timeout=soon is no time; 20s is used"]),
+        (
+            device("f", pcmk_host_list="n1 n2 n3", pcmk_off_timeout="soon"),
+            "",
+            {},
+            ["=soon is no time; stonith-timeout is used"],
+        ),
+        (
+            device("f", pcmk_host_list="n1 n2 n3", pcmk_list_timeout="soon"),
+            "",
+            {},
+            ["pcmk_list_timeout=soon is no time; 20s is used"],
+        ),
         (device("f", pcmk_host_list="n1 n2 n3", pcmk_off_retries="x"), "", {}, ["pcmk_off_retries=x is no number"]),
         (device("f", pcmk_host_list="n1 n2 n3", pcmk_delay_base="n1:5;n2:y"), "", {}, ["n2:y is no time"]),
         (device("f", pcmk_host_check="maybe"), "", {}, ["pcmk_host_check=maybe must be one of"]),
-        (device("f", pcmk_host_check="static-list") + device("g", pcmk_host_list="n1 n2 n3"), "", {}, ["it can fence nobody"]),
+        (
+            device("f", pcmk_host_check="static-list") + device("g", pcmk_host_list="n1 n2 n3"),
+            "",
+            {},
+            ["it can fence nobody"],
+        ),
         (device("f", pcmk_host_list="n1 n2 n3", pcmk_action_limit="many"), "", {}, ["pcmk_action_limit=many"]),
         ("", "", {"stonith-watchdog-timeout": "10s"}, ["has no effect while have-watchdog is not true"]),
         (GOOD, "", {"stonith-watchdog-timeout": "-1", "have-watchdog": "true"}, ["give the time itself"]),
@@ -52,8 +86,10 @@ WATCHDOG = {"stonith-watchdog-timeout": "10s", "have-watchdog": "true"}
         (device("f", pcmk_host_list="n1"), "", {"stonith-watchdog-timeout": "10s", "have-watchdog": "true"}, []),
         (device("f", pcmk_host_list="n1 n2 n3", pcmk_delay_base="n1:5;n2:0", pcmk_delay_max="10s"), "", {}, []),
     ],
-)  # fmt: skip
-def test_each_defect_of_fencing_gets_one_sentence(resources: str, topology: str, options: dict[str, str], words: list[str]) -> None:
+)
+def test_each_defect_of_fencing_gets_one_sentence(
+    resources: str, topology: str, options: dict[str, str], words: list[str]
+) -> None:
     said = [in_words(each) for each in fencing_findings(cib_with(options, resources=resources, topology=topology), 0)]
     assert len(said) == len(words), said
     for text, wanted in zip(sorted(said), sorted(words, key=lambda each: each), strict=True):

@@ -141,9 +141,6 @@ def test_the_base_delay_may_differ_by_node() -> None:
     assert [delay_ms(found, node, "r") for node in ("n1", "n2", "n3")] == [0, 10_000, 0]
 
 
-# ---- levels ---------------------------------------------------------------------------------------------------------
-
-
 def test_without_a_topology_each_device_is_a_level_certain_ones_first() -> None:
     cib = cib_with(resources=device("a") + device("b", pcmk_host_list="n2") + device("c", pcmk_host_list="n9"))
     levels = levels_for(cib, "n2", FACTS)
@@ -215,9 +212,6 @@ def test_the_whole_time_counts_every_level_and_delay() -> None:
     )
     levels = levels_for(cib, "n2", FACTS)
     assert total_timeout_ms(levels, "off", "n2", "r", 1_000, FACTS) == 35_000
-
-
-# ---- who does it ----------------------------------------------------------------------------------------------------
 
 
 def chosen(

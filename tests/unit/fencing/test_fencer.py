@@ -62,9 +62,6 @@ def lost(rig: ControllerRig, node: str = "n3") -> None:
     rig.situation()
 
 
-# ---- the straight way -----------------------------------------------------------------------------------------------
-
-
 def test_a_request_is_carried_out_and_settles_the_node() -> None:
     rig = rig_with()
     lost(rig)
@@ -151,9 +148,6 @@ def test_a_devices_delay_comes_once() -> None:
     assert len(rig.agents()) == 1
     rig.agent_exits(rc=1)
     assert len(rig.agents()) == 2  # the second try at once
-
-
-# ---- rights and boots -----------------------------------------------------------------------------------------------
 
 
 def test_the_right_is_asked_for_again_after_the_delay() -> None:
@@ -297,9 +291,6 @@ def test_a_request_for_oneself_is_no_suicide_while_there_is_quorum() -> None:
     assert not any(isinstance(effect, fx.StopNode) for effect in rig.effects)
 
 
-# ---- failures -------------------------------------------------------------------------------------------------------
-
-
 def test_devices_are_tried_in_turn() -> None:
     rig = rig_with(
         device("a", pcmk_host_list="n3", pcmk_reboot_retries="1") + device("b", pcmk_host_list="n3", agent="fence_b")
@@ -323,7 +314,9 @@ def test_a_failed_action_is_tried_again_while_there_is_time() -> None:
     assert not result.confirmed
     assert result.reason == "f reboot: login failed (exit code 1)"
     said = [each.fields for each in rig.effects if isinstance(each, fx.Report) and each.code == "agent-says"]
-    assert said == [{"device": "f", "step": "reboot", "target": "n3", "text": text} for text in ("no route", "login failed")]
+    assert said == [
+        {"device": "f", "step": "reboot", "target": "n3", "text": text} for text in ("no route", "login failed")
+    ]
     assert "fencing-failed" in rig.codes()
 
 
@@ -361,7 +354,11 @@ def test_a_slow_device_is_asked_for_its_list_as_long_and_as_often_as_configured(
     rig.agent_exits(rc=1)
     rig.wait(30_000)
     rig.agent_exits(rc=0, output="n3\n")
-    assert [(run.action, run.timeout_ms) for run in rig.agents()] == [("list", 70_000), ("list", 70_000), ("reboot", 60_000)]
+    assert [(run.action, run.timeout_ms) for run in rig.agents()] == [
+        ("list", 70_000),
+        ("list", 70_000),
+        ("reboot", 60_000),
+    ]
 
 
 def test_metadata_that_does_not_come_takes_nothing_off_the_delay() -> None:
@@ -387,7 +384,13 @@ def test_who_is_about_to_be_fenced_fences_nobody() -> None:
     rig.wait(5_000)
     assert len(requests(rig)) == 1
     result = entries.FenceResult(
-        id=requests(rig)[0].id, target="n1", boot_id="boot-n1", action="reboot", executor="n2", device="f", confirmed=False
+        id=requests(rig)[0].id,
+        target="n1",
+        boot_id="boot-n1",
+        action="reboot",
+        executor="n2",
+        device="f",
+        confirmed=False,
     )
     rig.foreign(result)
     rig.wait(1_000)
@@ -443,7 +446,9 @@ def test_a_timeout_is_not_tried_again() -> None:
     rig.wait(10_000)
     rig.agent_exits(rc=1, timed_out=True)
     assert len(rig.agents()) == 1
-    assert "timed out after" in results(rig)[0].reason and "pcmk_reboot_timeout makes it longer" in results(rig)[0].reason
+    assert (
+        "timed out after" in results(rig)[0].reason and "pcmk_reboot_timeout makes it longer" in results(rig)[0].reason
+    )
 
 
 def test_an_agent_that_cannot_be_ended_is_no_success() -> None:
@@ -562,9 +567,6 @@ def test_what_a_new_graph_does_not_want_is_dropped() -> None:
     assert len(requests(rig)) == 1
 
 
-# ---- off, then on ---------------------------------------------------------------------------------------------------
-
-
 def off_and_on() -> ControllerRig:
     rig = ControllerRig(cib_with(resources=DEVICE))
     rig.metadata = agent_metadata("on off status monitor")
@@ -609,9 +611,6 @@ def test_all_devices_of_a_level_must_succeed() -> None:
     assert results(rig)[0].confirmed and results(rig)[0].device == "c"
 
 
-# ---- metadata -------------------------------------------------------------------------------------------------------
-
-
 def test_metadata_is_asked_for_once() -> None:
     rig = rig_with()
     rig.situation()
@@ -631,16 +630,18 @@ def test_other_agents_metadata_is_nobodys_business() -> None:
     assert rig.give(ev.MetadataLoaded(agent="ocf:heartbeat:Dummy", xml=b"")) == []
 
 
-# ---- fenced, and alive ----------------------------------------------------------------------------------------------
-
-
 def hears_of_its_fencing(**changes: object) -> ControllerRig:
     rig = rig_with(node="n3")
     rig.foreign(request_for("n1", target="n3"))
     facts: dict[str, object] = {
-        "id": "r1", "target": "n3", "boot_id": "boot-n3", "action": "reboot", "executor": "n1", "device": "f",
+        "id": "r1",
+        "target": "n3",
+        "boot_id": "boot-n3",
+        "action": "reboot",
+        "executor": "n1",
+        "device": "f",
         "confirmed": True,
-    }  # fmt: skip
+    }
     rig.foreign(entries.FenceResult(**(facts | changes)))  # type: ignore[arg-type]
     return rig
 

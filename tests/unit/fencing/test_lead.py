@@ -28,7 +28,14 @@ def fenced(state: ReplicatedState, took_s: int, **more: Any) -> None:
     number = str(len(state.fences))
     values = {"id": number, "target": "n2", "boot_id": "b", "action": "reboot", "executor": "n1"}
     request = entries.FenceRequest(
-        **values, origin="n1", client="c", devices=("f",), timeout_ms=0, delay_ms=more.pop("delay_ms", 0), cause="", at=100
+        **values,
+        origin="n1",
+        client="c",
+        devices=("f",),
+        timeout_ms=0,
+        delay_ms=more.pop("delay_ms", 0),
+        cause="",
+        at=100,
     )
     result = entries.FenceResult(**{**values, "device": "f", "confirmed": True, "at": 100 + took_s, **more})
     state.fences[number] = FenceState(request=request, result=result)
@@ -47,9 +54,22 @@ def test_a_device_that_nobody_has_seen_working_is_given_the_time_of_a_slow_one()
 def test_a_slow_login_makes_the_shot_slow() -> None:
     slow = state()
     monitor = entries.ActionResult(
-        key="1:1:0:u", node="n1", executor="n1", resource="f", agent_class="stonith", provider="", agent="fence_x", operation="monitor",
-        interval_ms=0, rc=0, status=0, call_id=1, reason="", started_at=1, execution_ms=1_500,
-    )  # fmt: skip
+        key="1:1:0:u",
+        node="n1",
+        executor="n1",
+        resource="f",
+        agent_class="stonith",
+        provider="",
+        agent="fence_x",
+        operation="monitor",
+        interval_ms=0,
+        rc=0,
+        status=0,
+        call_id=1,
+        reason="",
+        started_at=1,
+        execution_ms=1_500,
+    )
     status.record_result(slow.cib, monitor)
     assert lead(slow) == UNMEASURED_MS + 3_000
 
@@ -81,7 +101,9 @@ def test_the_slowest_of_all_times_and_devices_counts() -> None:
     for took_s in (1, 3, 2):
         fenced(known, took_s)
     assert lead(known) == 6_000
-    known.cib = cib_with(resources=device("f", pcmk_host_list="n1") + device("g", pcmk_host_list="n2").replace("fence_", "fence_other_"))
+    known.cib = cib_with(
+        resources=device("f", pcmk_host_list="n1") + device("g", pcmk_host_list="n2").replace("fence_", "fence_other_")
+    )
     assert lead(known) == 6_000
 
 

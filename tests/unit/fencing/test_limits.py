@@ -91,7 +91,9 @@ def test_an_operators_request_that_is_forgotten_is_neither_pursued_nor_done_agai
     """This node was with the minority: the state that it takes over knows nothing of the request. What the device is already doing cannot
     be called back, so all are told."""
     rig = rig_with()
-    asked = protocol.FenceAsked(serial=1, request="q1", target="n3", action="off", delay_ms=0 if is_under_way else 5_000)
+    asked = protocol.FenceAsked(
+        serial=1, request="q1", target="n3", action="off", delay_ms=0 if is_under_way else 5_000
+    )
     rig.carry(rig.fencer.asked(asked, "root", rig.now, rig.state, WALL))
     del rig.state.fences["q1"]
     rig.situation()
@@ -115,14 +117,16 @@ def test_an_operators_request_that_was_lost_twice_is_asked_for_once() -> None:
     assert len(rig.agents()) == 1 and not rig.fencer.pursues("n3", "off", rig.state)
 
 
-# ---- the same thing once ---------------------------------------------------------------------------------------------
-
-
 @pytest.mark.parametrize(
     ("tolerance_ms", "action", "confirmed", "served"),
-    [(60_000, "off", True, True), (0, "off", True, False), (5_000, "off", True, False), (60_000, "reboot", True, False),
-     (60_000, "off", False, False)],
-)  # fmt: skip
+    [
+        (60_000, "off", True, True),
+        (0, "off", True, False),
+        (5_000, "off", True, False),
+        (60_000, "reboot", True, False),
+        (60_000, "off", False, False),
+    ],
+)
 def test_within_the_tolerance_an_equal_success_serves(
     tolerance_ms: int, action: str, confirmed: bool, served: bool
 ) -> None:
@@ -133,9 +137,6 @@ def test_within_the_tolerance_an_equal_success_serves(
     rig.state.fences["r1"] = FenceState(request=request_for("n2", action="off"), result=result)
     asked = protocol.FenceAsked(serial=1, request="q", target="n3", action=action, tolerance_ms=tolerance_ms)
     assert (just_done(asked, WALL + 30, rig.state) is not None) is served
-
-
-# ---- a node that is back --------------------------------------------------------------------------------------------
 
 
 def test_a_retry_of_the_former_boot_does_not_reach_a_node_that_is_back() -> None:

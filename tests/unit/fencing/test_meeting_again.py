@@ -77,7 +77,15 @@ def test_a_target_that_boots_before_the_agent_has_ended_was_fenced(monkeypatch: 
         return
     assert all(fence.is_open for fence in fences)
     said = entries.FenceResult(
-        id="r1", target="n3", boot_id=former, action="reboot", executor="n1", device="f", confirmed=True, reason="", at=47
+        id="r1",
+        target="n3",
+        boot_id=former,
+        action="reboot",
+        executor="n1",
+        device="f",
+        confirmed=True,
+        reason="",
+        at=47,
     )
     bus.submit("n1", said)
     bus.run()

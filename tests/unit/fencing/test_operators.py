@@ -61,7 +61,9 @@ def test_who_gives_up_does_not_withdraw_what_the_cluster_wants() -> None:
     """Its own fencing waits after a failure, and has the same need."""
     rig = rig_with()
     rig.situation(synced=False)
-    rig.carry(rig.fencer.want("n3", "reboot", cause="lost", delay_ms=0, timeout_ms=60_000, now=rig.now, state=rig.state))
+    rig.carry(
+        rig.fencer.want("n3", "reboot", cause="lost", delay_ms=0, timeout_ms=60_000, now=rig.now, state=rig.state)
+    )
     assert not rig.fencer.withdraw("n3", "reboot")
     rig.all_online()
     assert [request.target for request in requests(rig)] == ["n3"]

@@ -30,7 +30,15 @@ def lost(rig: ControllerRig) -> ControllerRig:
 
 @pytest.mark.parametrize(
     "agent",
-    ["fence_sbd", "fence_dummy", "fence_heuristics_ping", "fence_crosslink", "fence_compute", "fence_evacuate", "external/sbd"],
+    [
+        "fence_sbd",
+        "fence_dummy",
+        "fence_heuristics_ping",
+        "fence_crosslink",
+        "fence_compute",
+        "fence_evacuate",
+        "external/sbd",
+    ],
 )
 def test_a_device_that_ends_nobody_is_not_run_and_its_node_stays_unclean(agent: str) -> None:
     cib = cib_with(resources=device("sbd", agent=agent, **ALL))
@@ -44,7 +52,9 @@ def test_a_device_that_ends_nobody_is_not_run_and_its_node_stays_unclean(agent: 
     assert not unfenceable_nodes(cib, 0, has_watchdogs=True)
     (banner,) = untrusted_devices(rig.state)
     assert in_words(banner).startswith(f"sbd ({agent}) FENCES NOBODY")
-    members = [Member(name=f"n{number}", id=number, former_id=str(number), votes=1, addresses={}) for number in (1, 2, 3)]
+    members = [
+        Member(name=f"n{number}", id=number, former_id=str(number), votes=1, addresses={}) for number in (1, 2, 3)
+    ]
     assert any(agent in str(each) for each in differences(cib, members, 0))
 
 

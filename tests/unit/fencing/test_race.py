@@ -24,22 +24,40 @@ from .test_fencer import want
 
 # With a token of a second, and a device that nobody has seen working:
 HEAD_START_MS = NOTICE_TOKENS * 1_000 + UNMEASURED_MS + UNMEASURED_RETRIES_MS
-APART_MS = round((NOTICE_TOKENS - RETRY_TOKENS) * 1_000) + UNMEASURED_MS  # the least time between orders of the two nodes
+APART_MS = (
+    round((NOTICE_TOKENS - RETRY_TOKENS) * 1_000) + UNMEASURED_MS
+)  # the least time between orders of the two nodes
 
 
 def started(rig: ControllerRig, node: str, resource: str, promoted: bool = False) -> ActionResult:
     """A resource runs on a node, by its history. Returns the last result that says so."""
     for call, what in enumerate(("start", "promote") if promoted else ("start",), 1):
         result = ActionResult(
-            key=f"{call}:1:0:u", node=node, executor=node, resource=resource, agent_class="ocf", provider="heartbeat",
-            agent="Dummy", operation=what, interval_ms=0, rc=0, status=0, call_id=call, reason="", started_at=WALL,
-        )  # fmt: skip
+            key=f"{call}:1:0:u",
+            node=node,
+            executor=node,
+            resource=resource,
+            agent_class="ocf",
+            provider="heartbeat",
+            agent="Dummy",
+            operation=what,
+            interval_ms=0,
+            rc=0,
+            status=0,
+            call_id=call,
+            reason="",
+            started_at=WALL,
+        )
         status.record_result(rig.state.cib, result)
     return result
 
 
 def half(
-    node: str, serves: str = "n1", options: dict[str, str] | None = None, has_just_begun: bool = False, second_device: bool = False,
+    node: str,
+    serves: str = "n1",
+    options: dict[str, str] | None = None,
+    has_just_begun: bool = False,
+    second_device: bool = False,
     **delays: str,
 ) -> ControllerRig:
     """One of two nodes that have just lost each other; `serves` had the service when they last agreed. `has_just_begun`: its manager has
@@ -93,8 +111,9 @@ def test_a_manager_that_has_just_begun_shoots_last(begun: tuple[str, ...], serve
     """It was replaced while the other node was about to fence this one, and does not know what that one serves."""
     known = "" if len(begun) == 2 else serves
     shots = {
-        node: first_shot_ms(half(node, "" if node in begun else known, has_just_begun=node in begun)) for node in ("n1", "n2")
-    }  # fmt: skip
+        node: first_shot_ms(half(node, "" if node in begun else known, has_just_begun=node in begun))
+        for node in ("n1", "n2")
+    }
     first, last = sorted(shots, key=lambda node: shots[node])
     assert shots[last] - shots[first] >= HEAD_START_MS
     assert last in begun
@@ -107,9 +126,18 @@ def test_a_third_node_that_was_away_before_is_on_neither_side() -> None:
         rig = ControllerRig(cib_with(None, resources=device("f", pcmk_host_list="n1 n2 n3")), node=node)
         rig.presence(n1="unseen", n2="online", n3="online")
         apart = ev.Situation(
-            view=None, synced=True, node=node, dc=node, online=(node,), graced=(), absent=("n1", other), rights=rig.rights, boot_ids=(),
-            incarnation=7, exclusive=False,
-        )  # fmt: skip
+            view=None,
+            synced=True,
+            node=node,
+            dc=node,
+            online=(node,),
+            graced=(),
+            absent=("n1", other),
+            rights=rig.rights,
+            boot_ids=(),
+            incarnation=7,
+            exclusive=False,
+        )
         rig.presence(**{other: "lost"})
         known = (read_devices(rig.state.cib), 0, options_at(rig.state.cib, WALL), 1_000)
         position = race.position(rig.state, apart, other, *known, just_parted(rig, node, other))
@@ -146,7 +174,9 @@ def shots_ms(rig: ControllerRig, fails_after_ms: int) -> list[int]:
 @pytest.mark.parametrize("has_levels", [False, True])
 @pytest.mark.parametrize("ill", ["", "n1", "n2"])
 @pytest.mark.parametrize("fails_after_ms", [(250, 250), (250, 2500), (3750, 1000), (9000, 250)])
-def test_while_the_device_fails_the_sides_take_turns(ill: str, fails_after_ms: tuple[int, int], has_levels: bool) -> None:
+def test_while_the_device_fails_the_sides_take_turns(
+    ill: str, fails_after_ms: tuple[int, int], has_levels: bool
+) -> None:
     """It may work again at any moment, and then both would be switched off. That holds for a second try and for the next level too."""
     shots = []
     for node, after_ms in zip(("n1", "n2"), fails_after_ms, strict=True):
@@ -172,7 +202,9 @@ def test_the_serving_node_uses_each_of_its_turns() -> None:
 
 def test_a_standby_whose_own_links_are_down_tries_once_a_minute() -> None:
     rig = half("n2", options={"priority-fencing-delay": "3s"})
-    rig.fencer.handle(group.Diagnosis(code="send-error", peer=None, link="net0", fields={"cause": "network is down"}), rig.moment)
+    rig.fencer.handle(
+        group.Diagnosis(code="send-error", peer=None, link="net0", fields={"cause": "network is down"}), rig.moment
+    )
     turns = sorted({at // 3_000 for at in shots_ms(rig, 250)})
     assert turns[0] == 3 and turns[1] - turns[0] >= 20
 
@@ -214,7 +246,9 @@ def test_what_one_side_did_before_it_noticed_the_loss_does_not_count() -> None:
     assert shots == {"n1": 0, "n2": HEAD_START_MS}
 
 
-@pytest.mark.parametrize(("is_new", "shots"), [(True, {"n1": HEAD_START_MS, "n2": 0}), (False, {"n1": 0, "n2": HEAD_START_MS})])
+@pytest.mark.parametrize(
+    ("is_new", "shots"), [(True, {"n1": HEAD_START_MS, "n2": 0}), (False, {"n1": 0, "n2": HEAD_START_MS})]
+)
 def test_the_node_of_a_primary_in_the_store_is_first_if_both_know_of_it(is_new: bool, shots: dict[str, int]) -> None:
     """n1 runs a service of the cluster, n2 has the key of Patroni's primary. A member of an earlier release does not count it."""
     found = {}
@@ -260,7 +294,9 @@ def test_whoever_is_ill_the_shots_are_a_head_start_apart() -> None:
         return first_shot_ms(rig)
 
     times = {(node, is_ill): shot(node, is_ill) for node in ("n1", "n2") for is_ill in (True, False)}
-    assert all(abs(times["n1", one] - times["n2", other]) >= HEAD_START_MS for one in (True, False) for other in (True, False))
+    assert all(
+        abs(times["n1", one] - times["n2", other]) >= HEAD_START_MS for one in (True, False) for other in (True, False)
+    )
     assert times["n1", True] > times["n2", False] and times["n1", True] < times["n2", True]
 
 
@@ -380,7 +416,9 @@ def test_one_entry_has_one_resource_counted_anew(monkeypatch: pytest.MonkeyPatch
     bump_status(rig.state)
     serving.note(10, rig.state)
     looked: list[str] = []
-    monkeypatch.setattr("quorate.core.fencing.last_owners.resource_priority", lambda cib, resource: looked.append(resource) or 0)
+    monkeypatch.setattr(
+        "quorate.core.fencing.last_owners.resource_priority", lambda cib, resource: looked.append(resource) or 0
+    )
     result = started(rig, "n2", "web")
     bump_status(rig.state)
     serving.applied(result)
@@ -402,7 +440,11 @@ def test_what_runs_in_a_guest_counts_for_the_node_that_has_the_guest(connected: 
             f'<nvpair id="vm{each}-r" name="remote-node" value="g{each}"/></meta_attributes></primitive>'
             for each in ("n1", "n2")
         )
-        resources = device("f", pcmk_host_list="n1 n2") + guests + '<primitive id="web" class="ocf" provider="heartbeat" type="Dummy"/>'
+        resources = (
+            device("f", pcmk_host_list="n1 n2")
+            + guests
+            + '<primitive id="web" class="ocf" provider="heartbeat" type="Dummy"/>'
+        )
         rig = rigs[node] = ControllerRig(cib_with(None, resources=resources), node=node)
         del rig.state.nodes["n3"]
         rig.exclusive = False

@@ -33,7 +33,9 @@ def test_a_member_that_stays_after_its_power_is_off_proves_the_device_wrong() ->
     assert liars(rig.state) == {"f": "n3"}
     assert fence_records(rig.state)[0].state == "failed"
     assert "fencing-refuted" in rig.codes()
-    assert [in_words(each).partition(":")[0] for each in untrusted_devices(rig.state)] == ["f SAID THAT n3 IS OFF, AND n3 RAN ON"]
+    assert [in_words(each).partition(":")[0] for each in untrusted_devices(rig.state)] == [
+        "f SAID THAT n3 IS OFF, AND n3 RAN ON"
+    ]
 
 
 def test_a_device_that_lied_fences_no_lost_node_until_it_has_proved_itself() -> None:

@@ -31,7 +31,9 @@ def rig_of(node: str = "n1") -> ControllerRig:
 def loses(rig: ControllerRig, node: str = "n3") -> None:
     for link in ("net1", "net0"):
         rig.now += 10 * MILLISECOND
-        rig.fencer.handle(group.LinkChanged(peer=NodeId(int(node[1:])), link=link, up=False, cause="silent"), rig.moment)
+        rig.fencer.handle(
+            group.LinkChanged(peer=NodeId(int(node[1:])), link=link, up=False, cause="silent"), rig.moment
+        )
     rig.synced = False
     rig.situation()
     rig.now += 40 * MILLISECOND

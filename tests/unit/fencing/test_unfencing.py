@@ -75,5 +75,7 @@ def test_a_node_is_let_in_by_every_device_that_must_and_by_no_other() -> None:
     }
     for topology in ("", levels):
         cib = cib_with(resources=resources, topology=topology)
-        assert [[each.id for each in level.devices] for level in levels_for(cib, "n2", facts, action="on")] == [["disk1", "disk2"]]
+        assert [[each.id for each in level.devices] for level in levels_for(cib, "n2", facts, action="on")] == [
+            ["disk1", "disk2"]
+        ]
         assert levels_for(cib, "n2", facts)[0].devices[0].id == "bmc"

@@ -27,7 +27,11 @@ def rig_with(options: dict[str, str], node: str = "n1", resources: str = "", top
 
 def promise_of_n3(rig: ControllerRig, wait_ms: int = 8_000) -> dict[str, object]:
     """Return what the situation says of n3 if the wait for its promise begins now."""
-    return {"lapses": (("n3", wait_ms),), "lapsed_at": (("n3", rig.now + wait_ms * MILLISECOND),), "watchdogs": ("n1", "n2", "n3")}
+    return {
+        "lapses": (("n3", wait_ms),),
+        "lapsed_at": (("n3", rig.now + wait_ms * MILLISECOND),),
+        "watchdogs": ("n1", "n2", "n3"),
+    }
 
 
 def lost(rig: ControllerRig, **changes: object) -> None:
@@ -197,9 +201,6 @@ def test_who_is_coming_back_during_the_wait_is_no_failure() -> None:
     assert [(result.confirmed, result.void) for result in results(rig)] == [(False, True)]
 
 
-# ---- a lapsed right -------------------------------------------------------------------------------------------------
-
-
 def test_a_lapsed_right_is_the_last_way() -> None:
     rig = rig_with({}, resources=device("f", pcmk_host_list="n3", pcmk_reboot_retries="1"))
     lost(rig)
@@ -228,9 +229,6 @@ def test_a_node_that_is_here_does_not_lapse() -> None:
     want(rig)
     rig.wait(9_000)
     assert not any(result.confirmed for result in results(rig))
-
-
-# ---- postponed ------------------------------------------------------------------------------------------------------
 
 
 def test_nothing_is_asked_for_against_a_postponed_node_but_by_an_operator() -> None:

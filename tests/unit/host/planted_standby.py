@@ -52,10 +52,15 @@ def certificate(path: str, days: int) -> None:
     key, name = ec.generate_private_key(ec.SECP256R1()), x509.Name([])
     now = datetime.datetime.now(datetime.UTC)  # noqa: TID251 - a certificate has dates
     built = (
-        x509.CertificateBuilder().subject_name(name).issuer_name(name).public_key(key.public_key()).serial_number(1)
-        .not_valid_before(now - datetime.timedelta(days=900)).not_valid_after(now + datetime.timedelta(days=days))
+        x509.CertificateBuilder()
+        .subject_name(name)
+        .issuer_name(name)
+        .public_key(key.public_key())
+        .serial_number(1)
+        .not_valid_before(now - datetime.timedelta(days=900))
+        .not_valid_after(now + datetime.timedelta(days=days))
         .sign(key, hashes.SHA256())
-    )  # fmt: skip
+    )
     from cryptography.hazmat.primitives.serialization import Encoding
 
     write(path, built.public_bytes(Encoding.PEM).decode())
@@ -128,19 +133,30 @@ def main(node: str, also: str = "{}") -> None:
     if node == "n1":
         write("/run/planted.pid", f"{os.getpid()}\n")
     candidate = Candidate(
-        id="planted", standard="ocf", agent="planted", program="/run/agent", is_active=node == "n1",
+        id="planted",
+        standard="ocf",
+        agent="planted",
+        program="/run/agent",
+        is_active=node == "n1",
         parameters={
-            "binfile": "/usr/bin/sort", "config": "/etc/planted/main.conf", "envfile": "/etc/planted/env", "user": "other",
-            "extra": "/etc/planted/agent.conf", "directory": "/run/planted-disk",
+            "binfile": "/usr/bin/sort",
+            "config": "/etc/planted/main.conf",
+            "envfile": "/etc/planted/env",
+            "user": "other",
+            "extra": "/etc/planted/agent.conf",
+            "directory": "/run/planted-disk",
         },
         environment={"PATH": os.environ["PATH"]},
-    )  # fmt: skip
+    )
     disks = {"/srv/planted": node == "n1", "/run/planted-disk": node == "n1"}
-    told = gathered(Look(node=node, candidates=(candidate,), salt=b"salt", marks=(node,), disks=disks, also=msgspec.json.decode(also)))
+    told = gathered(
+        Look(
+            node=node, candidates=(candidate,), salt=b"salt", marks=(node,), disks=disks, also=msgspec.json.decode(also)
+        )
+    )
     server.close()
     sys.stdout.buffer.write(msgspec.msgpack.encode(told))
 
 
 if __name__ == "__main__":
-
     main(*sys.argv[1:])

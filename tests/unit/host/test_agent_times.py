@@ -30,9 +30,17 @@ class Runner:
 
 def run(name: str, operation: str, interval_ms: int = 0) -> fx.RunAgent:
     return fx.RunAgent(
-        key=name, resource="db:1", agent_class="ocf", provider="x", agent="y", operation=operation, interval_ms=interval_ms,
-        timeout_ms=20_000, parameters={}, meta={},
-    )  # fmt: skip
+        key=name,
+        resource="db:1",
+        agent_class="ocf",
+        provider="x",
+        agent="y",
+        operation=operation,
+        interval_ms=interval_ms,
+        timeout_ms=20_000,
+        parameters={},
+        meta={},
+    )
 
 
 def test_only_what_says_something_of_a_time_out(tmp_path: Path) -> None:
@@ -55,7 +63,11 @@ def test_only_what_says_something_of_a_time_out(tmp_path: Path) -> None:
     assert runner.done == [*begun, "closed"] and heard == ended
     found = parse((tmp_path / NAME).read_bytes())
     told = {name: (each.runs, each.longest_ms, each.cut_off, each.cut_off_ms) for name, each in found.items()}
-    assert told == {key("db", "start"): (1, 700, 0, 0), key("db", "monitor", 10_000): (1, 30, 0, 0), key("db", "stop"): (0, 0, 1, 20_000)}
+    assert told == {
+        key("db", "start"): (1, 700, 0, 0),
+        key("db", "monitor", 10_000): (1, 30, 0, 0),
+        key("db", "stop"): (0, 0, 1, 20_000),
+    }
     again = AgentTimes(Turns(), tmp_path, heard.append).runs(runner)
     again.perform(run("f", "start"))
     again.heard(ev.AgentExited(key="f", rc=0, execution_ms=800))

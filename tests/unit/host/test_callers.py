@@ -47,7 +47,9 @@ def test_a_users_supplementary_groups_count(tmp_path: Path, monkeypatch: pytest.
 
 def test_root_says_the_groups_of_whom_it_asks_for(tmp_path: Path) -> None:
     assert groups(tmp_path, protocol.CibQuery(serial=1, user="eve", groups=("operators",))) == ("operators",)
-    assert groups(tmp_path, protocol.CibQuery(serial=1, user="eve")) == groups(tmp_path, protocol.CibQuery(serial=1)) == ()
+    assert (
+        groups(tmp_path, protocol.CibQuery(serial=1, user="eve")) == groups(tmp_path, protocol.CibQuery(serial=1)) == ()
+    )
 
 
 def test_a_directory_service_that_hangs_holds_up_nobody_else(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -94,7 +96,9 @@ def test_who_is_not_known_in_time_is_cut(tmp_path: Path, monkeypatch: pytest.Mon
     inside(test, tmp_path)
 
 
-def test_the_number_of_a_user_who_is_gone_has_his_rights_no_more(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_number_of_a_user_who_is_gone_has_his_rights_no_more(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     stranger(monkeypatch)
     names: list[str | type[Exception]] = ["maria", accounts.Silent, "rita", accounts.Gone]
 

@@ -52,10 +52,14 @@ def test_what_cannot_be_looked_at_is_no_fault(monkeypatch: pytest.MonkeyPatch) -
     assert Carriers([Net0()]).faults(0) == ()
 
 
-def test_a_lost_carrier_is_told_once_and_looked_for_as_soon_as_an_interface_changes(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_lost_carrier_is_told_once_and_looked_for_as_soon_as_an_interface_changes(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     plugged = True
     monkeypatch.setattr(carrier, "card_of", lambda own: "eth7")
-    monkeypatch.setattr(carrier, "state_of", lambda name: Interface(name=name, mac=b"", is_up=True, has_carrier=plugged))
+    monkeypatch.setattr(
+        carrier, "state_of", lambda name: Interface(name=name, mac=b"", is_up=True, has_carrier=plugged)
+    )
     carriers = Carriers([Net0()])
     carriers.faults(0)
     assert carriers.turns() == [("net0", True)]
@@ -92,6 +96,11 @@ def test_the_kernel_tells_that_a_cable_without_a_switch_went_dark() -> None:
         "    read_news(news); carriers.changed(now()); found = carriers.faults(now())\n"
         "print(found)\n"
     )
-    done = subprocess.run(["unshare", "--net", sys.executable, "-c", program], capture_output=True, text=True, check=False)
+    done = subprocess.run(
+        ["unshare", "--net", sys.executable, "-c", program], capture_output=True, text=True, check=False
+    )
     assert done.returncode == 0, done.stderr
-    assert done.stdout.splitlines() == ["[('cable', True)]", "(('cable', 'here has no carrier; is its cable plugged in?'),)"]
+    assert done.stdout.splitlines() == [
+        "[('cable', True)]",
+        "(('cable', 'here has no carrier; is its cable plugged in?'),)",
+    ]

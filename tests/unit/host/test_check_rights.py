@@ -48,7 +48,9 @@ def write_script(path: Path, text: str) -> None:
 def question(home: Path, agent: str = "anything", **parameters: str) -> Look:
     parameters = {"binfile": f"{home}/bin/haproxy", "cmdline_options": f"-f {home}/main.cfg", **parameters}
     environment = {"PATH": os.environ["PATH"]}
-    candidate = Candidate(id="lb", standard="ocf", agent=agent, program=f"{home}/agent", parameters=parameters, environment=environment)
+    candidate = Candidate(
+        id="lb", standard="ocf", agent=agent, program=f"{home}/agent", parameters=parameters, environment=environment
+    )
     return Look(node="n1", candidates=(candidate,), salt=b"salt")
 
 
@@ -82,7 +84,10 @@ def test_a_service_of_root_is_not_checked_if_another_user_can_change_it(home: Pa
     shutil.chown(home / name, USER)
     report = check(home)
     assert results(report) == {}
-    assert any(f"not run as root, because {home / name} belongs to the user {USER}" in in_words(reason) for reason in report.unseen)
+    assert any(
+        f"not run as root, because {home / name} belongs to the user {USER}" in in_words(reason)
+        for reason in report.unseen
+    )
 
 
 def test_an_agent_does_not_run_the_program_of_a_user_as_root(home: Path) -> None:
@@ -116,8 +121,22 @@ def test_the_name_of_a_mount_need_not_be_utf8(home: Path) -> None:
     place.mkdir()
     write_script(home / "agent", f"touch {home}/caf*/seen && test -e {home}/caf*/mounted")
     script = 'mount -t tmpfs none "$1" && touch "$1/mounted" "$1/seen" -d 2001-01-01 && "$2" -m "$3" && test ! "$1/seen" -nt "$1/mounted"'
-    argv = ["unshare", "--mount", "--propagation", "private", "sh", "-c", script, "sh", place, sys.executable, look.__name__]
-    done = subprocess.run(argv, input=msgspec.msgpack.encode(question(home)), capture_output=True, check=True, timeout=120)
+    argv = [
+        "unshare",
+        "--mount",
+        "--propagation",
+        "private",
+        "sh",
+        "-c",
+        script,
+        "sh",
+        place,
+        sys.executable,
+        look.__name__,
+    ]
+    done = subprocess.run(
+        argv, input=msgspec.msgpack.encode(question(home)), capture_output=True, check=True, timeout=120
+    )
     assert results(decode_readiness(done.stdout).services["lb"])["agent-says"] == "0"
 
 

@@ -290,7 +290,9 @@ def test_the_last_inputs_that_ended_the_worker_are_kept(tmp_path: Path) -> None:
     assert 0 < len(files) <= KILLED_INPUTS_MAX and not told
     assert all(each.stat().st_mode & 0o007 == 0 for each in files)
     (tmp_path / "file").touch()
-    KilledInputs(tmp_path / "file", lambda severity, code, fields: told.append(fields["what"]))._write(tmp_path / "file" / "x.bz2", b"")
+    KilledInputs(tmp_path / "file", lambda severity, code, fields: told.append(fields["what"]))._write(
+        tmp_path / "file" / "x.bz2", b""
+    )
     assert told == ["The scheduler's last input"]
 
 

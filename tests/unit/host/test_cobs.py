@@ -46,4 +46,4 @@ def test_noise_without_a_delimiter_does_not_pile_up() -> None:
     for _ in range(100):
         assert decoder.feed(b"\xff" * 100) == []
     assert decoder.damaged > 0
-    assert decoder.feed(serial.cobs_encode(b"after")) [-1:] == [b"after"]
+    assert decoder.feed(serial.cobs_encode(b"after"))[-1:] == [b"after"]

@@ -58,7 +58,9 @@ def test_only_the_table_starts_it_and_a_change_counts_at_once(config: Path) -> N
 def test_a_quorum_disk_does_not_mind(tmp_path: Path) -> None:
     disk = '[[arbiters]]\nname = "d"\nkind = "disk"\noptions = { device = "/dev/null" }\n'
     with_it, without = (Settings.parse(build.settings_toml() + disk + table, "f") for table in (TABLE, ""))
-    held = [{child.name: child.held for child in children_of(chosen, tmp_path)}["disk-d"] for chosen in (with_it, without)]
+    held = [
+        {child.name: child.held for child in children_of(chosen, tmp_path)}["disk-d"] for chosen in (with_it, without)
+    ]
     assert held[0] == held[1]
 
 
@@ -71,7 +73,9 @@ def test_a_quorum_disk_that_is_to_come_is_served_until_the_settings_hold(config:
     children = {child.name: child for child in renewal() or ()}
     assert f"disk-{new.name}" in children and renewal() is None
     assert arbiter_of(chosen, new.name) == new
-    agreed = msgspec.structs.replace(Agreed.of(chosen), identity="a", epoch=1, arbiters=(msgspec.structs.replace(new, name="d"),))
+    agreed = msgspec.structs.replace(
+        Agreed.of(chosen), identity="a", epoch=1, arbiters=(msgspec.structs.replace(new, name="d"),)
+    )
     keep(config.parent, agreed)
     assert [child.name for child in renewal() or () if child.name.startswith("disk-")] == ["disk-d"]
     coming.note(config.parent, new)  # by a question that was still open

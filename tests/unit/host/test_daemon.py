@@ -127,9 +127,17 @@ def inside(test: Callable[[House], Awaitable[None]], directory: Path, monkeypatc
 
 def run_agent(key: str) -> effects.RunAgent:
     return effects.RunAgent(
-        key=key, resource="r", agent_class="ocf", provider="heartbeat", agent="Dummy", operation="start", interval_ms=0,
-        timeout_ms=1000, parameters={}, meta={},
-    )  # fmt: skip
+        key=key,
+        resource="r",
+        agent_class="ocf",
+        provider="heartbeat",
+        agent="Dummy",
+        operation="start",
+        interval_ms=0,
+        timeout_ms=1000,
+        parameters={},
+        meta={},
+    )
 
 
 def test_a_start_brings_boot_id_clock_and_facts_and_the_next_manager_gets_what_was_saved(
@@ -172,7 +180,9 @@ def test_effects_run_in_order_and_answers_become_events_afterwards(
     inside(test, tmp_path, monkeypatch)
 
 
-def test_what_the_node_has_said_of_itself_is_said_again_in_each_view(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_what_the_node_has_said_of_itself_is_said_again_in_each_view(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     async def test(house: House) -> None:
         house.daemon.start(NOTHING_STORED)
         for number in (1, 2):
@@ -194,7 +204,10 @@ def test_timers_fire_in_order_and_cancelled_ones_do_not(tmp_path: Path, monkeypa
         ]
         house.daemon.start(NOTHING_STORED)
         await house.until(lambda: len(house.script.seen(events.TimerFired)) == 2)
-        assert house.script.seen(events.TimerFired) == [events.TimerFired(name="first"), events.TimerFired(name="second")]
+        assert house.script.seen(events.TimerFired) == [
+            events.TimerFired(name="first"),
+            events.TimerFired(name="second"),
+        ]
 
     inside(test, tmp_path, monkeypatch)
 
@@ -279,7 +292,9 @@ def test_answers_find_their_client(tmp_path: Path, monkeypatch: pytest.MonkeyPat
     inside(test, tmp_path, monkeypatch)
 
 
-def test_what_serves_remote_nodes_is_loaded_when_the_first_is_configured(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_what_serves_remote_nodes_is_loaded_when_the_first_is_configured(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     async def test(house: House) -> None:
         def saves(key: int, xml: bytes) -> effects.AppendJournal:
             return effects.AppendJournal(key=key, records=((Position(0, key), xml),))
@@ -354,16 +369,22 @@ def test_many_events_do_not_keep_the_loop_from_its_turns(tmp_path: Path, monkeyp
     inside(test, tmp_path, monkeypatch)
 
 
-def test_a_flood_of_questions_delays_neither_the_cluster_nor_root(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_flood_of_questions_delays_neither_the_cluster_nor_root(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     async def test(house: House) -> None:
         for number in range(1_000):
-            house.daemon.post(events.Asked(client=1, uid=4242, user="rita", request=protocol.StatusQuery(serial=number)))
+            house.daemon.post(
+                events.Asked(client=1, uid=4242, user="rita", request=protocol.StatusQuery(serial=number))
+            )
         house.daemon.post(events.Asked(client=2, uid=0, user="root", request=protocol.StatusQuery(serial=0)))
         house.daemon.post(events.ClientGone(client=3))
         await house.until(lambda: len(house.script.seen(events.Asked)) > 1_000)
         seen = house.script.events
         asked = [each.user for each in seen if isinstance(each, events.Asked)]
         assert asked.index("root") == 1
-        assert seen.index(events.ClientGone(client=3)) < next(place for place, each in enumerate(seen) if isinstance(each, events.Asked))
+        assert seen.index(events.ClientGone(client=3)) < next(
+            place for place, each in enumerate(seen) if isinstance(each, events.Asked)
+        )
 
     inside(test, tmp_path, monkeypatch)

@@ -80,13 +80,17 @@ def test_a_file_system_that_an_error_has_made_read_only(machine: Machine, disks:
 
 
 def test_one_that_an_administrator_has_made_read_only_is_well(machine: Machine, disks: Disks) -> None:
-    machine.mounts(TABLE.replace("/srv/db rw,relatime - xfs /dev/mapper/db rw", "/srv/db ro,relatime - xfs /dev/mapper/db ro"))
+    machine.mounts(
+        TABLE.replace("/srv/db rw,relatime - xfs /dev/mapper/db rw", "/srv/db ro,relatime - xfs /dev/mapper/db ro")
+    )
     assert disks.look((), 0) == []
 
 
 def remounted(*more: str) -> str:
     """As the kernel shows /srv/db after `mount -o remount,ro`."""
-    return TABLE.replace("/srv/db rw,relatime - xfs /dev/mapper/db rw", "/srv/db ro,relatime - xfs /dev/mapper/db ro") + "".join(more)
+    return TABLE.replace(
+        "/srv/db rw,relatime - xfs /dev/mapper/db rw", "/srv/db ro,relatime - xfs /dev/mapper/db ro"
+    ) + "".join(more)
 
 
 def test_another_mount_of_what_an_administrator_has_made_read_only(machine: Machine, disks: Disks) -> None:
@@ -117,7 +121,9 @@ def test_a_mount_that_was_read_only_before_the_error_hides_it_not(machine: Machi
 
 
 def test_an_administrators_remount_beside_a_mount_that_was_read_only(machine: Machine, disks: Disks) -> None:
-    more = "40 22 253:2 /@snap /mnt/snap ro - xfs /dev/mapper/db {0}\n41 22 253:2 / /home/db rw - xfs /dev/mapper/db {0}\n"
+    more = (
+        "40 22 253:2 /@snap /mnt/snap ro - xfs /dev/mapper/db {0}\n41 22 253:2 / /home/db rw - xfs /dev/mapper/db {0}\n"
+    )
     machine.mounts(TABLE + more.format("rw"))
     assert disks.look((), 0) == []
     machine.mounts(remounted(more.format("ro")))
@@ -134,7 +140,11 @@ def test_a_machine_that_tells_nothing(tmp_path: Path) -> None:
 def test_places_with_blanks_and_what_holds_a_path() -> None:
     mounts = list(on_disks(TABLE))
     assert [each.place for each in mounts] == ["/", "/srv/db", "/mnt/back up", "/mnt/archive"]
-    assert [found.place for path in ("/srv/db/x", "/srv/dbx", "/") if (found := holding(mounts, path))] == ["/srv/db", "/", "/"]
+    assert [found.place for path in ("/srv/db/x", "/srv/dbx", "/") if (found := holding(mounts, path))] == [
+        "/srv/db",
+        "/",
+        "/",
+    ]
 
 
 def test_only_disks_that_are_needed_make_a_node_red() -> None:

@@ -121,7 +121,9 @@ class House:
         where = places.places(chosen)
         places.make_places(where)
         self.monkeypatch.setenv("QUORATE_BOOT_ID", f"{node}-{boot}")
-        return DiskService(chosen, where, arbiter or chosen.arbiters[0], Log(node, "disk", str(self.place / f"log-{node}")))
+        return DiskService(
+            chosen, where, arbiter or chosen.arbiters[0], Log(node, "disk", str(self.place / f"log-{node}"))
+        )
 
     def start(self, node: str, boot: str = "1", arbiter: Arbiter | None = None) -> DiskService:
         service = self.make(node, boot, arbiter)
@@ -140,9 +142,15 @@ class House:
         chosen = self.chosen(node)
         where = places.places(chosen)
         return Surroundings(
-            cluster="c", node=node, node_id=chosen.node_id, boot_id="", nodes=(("n1", 1), ("n2", 2)),
-            run_dir=where.run, state_dir=where.state, secret=b"",
-        )  # fmt: skip
+            cluster="c",
+            node=node,
+            node_id=chosen.node_id,
+            boot_id="",
+            nodes=(("n1", 1), ("n2", 2)),
+            run_dir=where.run,
+            state_dir=where.state,
+            secret=b"",
+        )
 
     async def ask(self, node: str, operation: Operation, **more: int) -> ArbiterAnswer:
         driver = open_driver(self.chosen(node).arbiters[0], self.surroundings(node))
@@ -367,7 +375,9 @@ def test_another_path_to_the_same_disk_makes_no_second_writer(house: House) -> N
     house.granted("n1")
     (house.place / "by-id").symlink_to(house.place / "disk")
     present = house.chosen("n1").arbiters[0]
-    other = msgspec.structs.replace(present, name=f"qd{COMING}", options={**present.options, "device": str(house.place / "by-id")})
+    other = msgspec.structs.replace(
+        present, name=f"qd{COMING}", options={**present.options, "device": str(house.place / "by-id")}
+    )
     second = house.make("n1", arbiter=other)
     while "has not ended yet" not in second._trouble:
         second.turn()
@@ -385,7 +395,9 @@ def test_a_disk_that_is_to_come_is_noted_and_waited_for(house: House) -> None:
     run.mkdir(exist_ok=True)
 
     async def asked() -> ArbiterAnswer:
-        answer = asyncio.create_task(_once(open_driver(new, house.surroundings("n1")), question("n1", Operation.ACQUIRE)))
+        answer = asyncio.create_task(
+            _once(open_driver(new, house.surroundings("n1")), question("n1", Operation.ACQUIRE))
+        )
         while not coming.noted(run):
             assert not answer.done()
             await asyncio.sleep(0.05)
@@ -538,7 +550,13 @@ def test_the_fence_agent_keeps_its_contract(house: House) -> None:
 
     def call(text: str) -> subprocess.CompletedProcess[str]:
         return subprocess.run(
-            [str(agent)], input=text, capture_output=True, text=True, env=environment, timeout=PATIENCE_SECONDS, check=False
+            [str(agent)],
+            input=text,
+            capture_output=True,
+            text=True,
+            env=environment,
+            timeout=PATIENCE_SECONDS,
+            check=False,
         )
 
     assert 'name="reboot"' in call("action=metadata\n").stdout
@@ -549,9 +567,6 @@ def test_the_fence_agent_keeps_its_contract(house: House) -> None:
     refused = call("action=off\nport=n2\n")
     assert refused.returncode == 1
     assert "n2 has never written to this disk" in refused.stderr
-
-
-# ---- making a disk ----------------------------------------------------------------------------------------------------
 
 
 def test_init_refuses_what_is_not_its_own(house: House) -> None:
@@ -657,9 +672,6 @@ def test_a_wrong_key_file_on_one_node_shuts_nobody_else_out(house: House) -> Non
     for _ in range(2):
         assert house.asked("n1", Operation.RENEW).verdict is Verdict.GRANTED
     assert house.opens_with(OLD)
-
-
-# ---- a loop device ----------------------------------------------------------------------------------------------------
 
 
 @pytest.fixture

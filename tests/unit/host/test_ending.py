@@ -22,7 +22,8 @@ def ended(monkeypatch: pytest.MonkeyPatch) -> list[bool]:
 
 
 @pytest.mark.parametrize(
-    ("command", "then"), [(("/bin/true",), []), (("/bin/false",), [False]), (("/nonexistent/off",), [False]), ((), [False])]
+    ("command", "then"),
+    [(("/bin/true",), []), (("/bin/false",), [False]), (("/nonexistent/off",), [False]), ((), [False])],
 )
 def test_a_command_that_fails_is_told_and_not_the_last_word(
     command: tuple[str, ...], then: list[bool], tmp_path: Path, ended: list[bool]

@@ -111,7 +111,13 @@ def test_those_who_ask_without_end_push_out_nobody_who_has_just_come() -> None:
 
 @pytest.mark.parametrize(
     "address, network",
-    [("192.0.2.1", "192.0.2.1"), ("::ffff:192.0.2.1", "192.0.2.1"), ("2001:db8::1:2", "2001:db8::"), ("fe80::1%eth0", "fe80::"), ("", "")],
+    [
+        ("192.0.2.1", "192.0.2.1"),
+        ("::ffff:192.0.2.1", "192.0.2.1"),
+        ("2001:db8::1:2", "2001:db8::"),
+        ("fe80::1%eth0", "fe80::"),
+        ("", ""),
+    ],
 )
 def test_as_whom_a_stranger_is_counted(address: str, network: str) -> None:
     assert network_of(address) == network
@@ -130,7 +136,9 @@ def test_who_says_nothing_is_sent_away_and_who_has_asked_stays(monkeypatch: pyte
             asking, silent = [await asyncio.open_connection(*listening.getsockname()) for _ in range(2)]
             for _ in range(2):
                 asking[1].write(b"GET / HTTP/1.1\r\nHost: n1\r\n\r\n")
-                assert (await asyncio.wait_for(asking[0].readuntil(b"hello"), PATIENCE_SECONDS)).startswith(b"HTTP/1.1 200")
+                assert (await asyncio.wait_for(asking[0].readuntil(b"hello"), PATIENCE_SECONDS)).startswith(
+                    b"HTTP/1.1 200"
+                )
                 monkeypatch.setattr(entrances, "SILENT_NS", 0)
                 assert await asyncio.wait_for(silent[0].read(), PATIENCE_SECONDS) == b""
             assert [guest.client for guest in listening._present()] == ["anna"]

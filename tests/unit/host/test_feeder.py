@@ -21,7 +21,14 @@ from quorate.model.watchdog_driver import DriverLimits
 SEVEN = Promise(off_ms=7_000, has_watchdog=True, grace_ms=3_000)
 RULE = VoteRule(votes=((1, 1), (2, 1), (3, 1)), needed=2)
 TERMS = FeederTerms(
-    node_id=1, owed=SEVEN, requested=SEVEN, needs_watchdog=False, fresh_ms=2_000, is_serving=True, rules=(RULE,), manager_pid=os.getpid()
+    node_id=1,
+    owed=SEVEN,
+    requested=SEVEN,
+    needs_watchdog=False,
+    fresh_ms=2_000,
+    is_serving=True,
+    rules=(RULE,),
+    manager_pid=os.getpid(),
 )
 
 

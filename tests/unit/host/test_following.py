@@ -74,7 +74,9 @@ def test_an_engine_is_changed_when_the_disk_has_what_a_next_start_must_know(tmp_
     between, problems = ("heartbeat", "corosync"), []
 
     async def switch(engine: str, open_: tuple[str, ...]) -> None:
-        made = following.Following(str(config), where, lambda by: None, lambda event: None, lambda *told: problems.append(told))
+        made = following.Following(
+            str(config), where, lambda by: None, lambda event: None, lambda *told: problems.append(told)
+        )
         made.switch_engine(effects.SwitchEngine(engine=engine, at=1, between=open_))
         await made.close()
 
@@ -105,7 +107,9 @@ def test_a_change_of_the_engine_stays_open_while_the_disk_lacks_what_was_agreed(
     between, problems = ("heartbeat", "corosync"), []
 
     async def agree() -> None:
-        made = following.Following(str(config), where, lambda by: None, lambda event: None, lambda *told: problems.append(told[1]))
+        made = following.Following(
+            str(config), where, lambda by: None, lambda event: None, lambda *told: problems.append(told[1])
+        )
         made.switch_engine(effects.SwitchEngine(engine="corosync", at=1, between=between))
         made.take(Agreed.of(chosen))
         made.switch_engine(effects.SwitchEngine(engine="corosync", at=1))

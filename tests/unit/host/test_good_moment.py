@@ -14,12 +14,16 @@ from quorate.simulation.life.cluster import first_settings
 
 
 @pytest.mark.parametrize(("other", "has_come"), [("far", True), ("n2", False)])
-def test_only_a_member_that_is_reloaded_is_waited_for(monkeypatch: pytest.MonkeyPatch, tmp_path: Path, other: str, has_come: bool) -> None:
+def test_only_a_member_that_is_reloaded_is_waited_for(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, other: str, has_come: bool
+) -> None:
     """A remote node can set the same attribute for itself."""
 
     def ask(_: object, request: protocol.Request, __: int) -> protocol.Answer:
         if isinstance(request, protocol.AttributeQuery):
-            values = tuple(protocol.AttributeValue(node=node, name=request.name, value="1") for node in sorted(("n1", other)))
+            values = tuple(
+                protocol.AttributeValue(node=node, name=request.name, value="1") for node in sorted(("n1", other))
+            )
             return protocol.AttributeReply(serial=1, values=values)
         return protocol.Reply(serial=1)
 

@@ -14,7 +14,10 @@ def asked(client: int, user: str, serial: int = 1, remote: str = "") -> events.A
 def order(inbox: Inbox, count: int) -> list[str]:
     """Who asked, or what happened."""
     taken = [inbox.take(0) for _ in range(count)]
-    return [f"{each.user} {each.request.serial}" if isinstance(each, events.Asked) else type(each).__name__ for each in taken]
+    return [
+        f"{each.user} {each.request.serial}" if isinstance(each, events.Asked) else type(each).__name__
+        for each in taken
+    ]
 
 
 def test_what_happens_comes_first_and_each_who_asks_in_turn() -> None:

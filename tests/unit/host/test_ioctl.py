@@ -51,7 +51,9 @@ print(device._GETSUPPORT, device._KEEPALIVE, device._SETTIMEOUT, access._BLKSSZG
 @pytest.mark.parametrize(("machine", "column"), [("s390x", 1), ("ppc64le", 2)])
 def test_the_watchdog_and_the_quorum_disk_use_them(machine: str, column: int) -> None:
     """They work them out when they are loaded, so in a process of its own."""
-    told = subprocess.run([sys.executable, "-P", "-c", ASKED, machine], capture_output=True, text=True, check=True).stdout
+    told = subprocess.run(
+        [sys.executable, "-P", "-c", ASKED, machine], capture_output=True, text=True, check=True
+    ).stdout
     assert [int(each) for each in told.split()] == [row[column] for row in list(REQUESTS.values())[:5]]
 
 
@@ -79,10 +81,14 @@ def test_corosyncs_numbers_are_in_the_order_of_the_machine(order: Order, monkeyp
 
 
 @pytest.mark.parametrize("order", ["little", "big"])
-def test_the_hop_limit_of_a_neighbour_is_in_the_order_of_the_machine(order: Order, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_hop_limit_of_a_neighbour_is_in_the_order_of_the_machine(
+    order: Order, monkeypatch: pytest.MonkeyPatch
+) -> None:
     ancillary = [(socket.IPPROTO_IPV6, socket.IPV6_HOPLIMIT, (255).to_bytes(4, order))]
     limits = []
     monkeypatch.setattr(neighbour, "sys", SimpleNamespace(byteorder=order))
     monkeypatch.setattr(neighbour.network, "parse_advertisement", lambda message, hops: limits.append(hops))
-    neighbour._Discovery._receive(SimpleNamespace(_socket=SimpleNamespace(recvmsg=lambda *_: (b"", ancillary, 0, None))))  # type: ignore[arg-type]
+    neighbour._Discovery._receive(
+        SimpleNamespace(_socket=SimpleNamespace(recvmsg=lambda *_: (b"", ancillary, 0, None)))
+    )  # type: ignore[arg-type]
     assert limits == [255]

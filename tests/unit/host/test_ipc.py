@@ -141,7 +141,9 @@ def test_members_of_the_group_may_ask_under_their_own_name_only(
     inside(test, tmp_path)
 
 
-def test_members_of_a_group_that_is_made_later_may_ask_without_a_restart(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_members_of_a_group_that_is_made_later_may_ask_without_a_restart(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     groups = tmp_path / "group"
     groups.write_text("root:x:0:\n")
     monkeypatch.setattr(credentials, "GROUP_FILE", groups)
@@ -291,7 +293,9 @@ async def begin(house: House, client: Client, size: int) -> None:
             rest = rest[client.socket.send(rest[:65_536]) :]
         except BlockingIOError:
             await asyncio.sleep(0)
-    await house.until(lambda: number not in house.server._clients or house.server._clients[number].reader.held == size + 4)
+    await house.until(
+        lambda: number not in house.server._clients or house.server._clients[number].reader.held == size + 4
+    )
 
 
 def test_half_sent_requests_do_not_fill_the_memory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -394,7 +398,9 @@ def test_a_user_with_many_connections_makes_room_for_another(tmp_path: Path, mon
     inside(test, tmp_path)
 
 
-def test_a_user_who_does_not_read_makes_room_for_the_replies_of_another(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_user_who_does_not_read_makes_room_for_the_replies_of_another(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(ipc, "_OTHERS_REPLIES_BYTES_MAX", 8 << 20)
 
     async def test(house: House) -> None:
@@ -410,12 +416,16 @@ def test_a_user_who_does_not_read_makes_room_for_the_replies_of_another(tmp_path
     inside(test, tmp_path)
 
 
-def test_unanswered_requests_of_one_user_take_no_room_from_another(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unanswered_requests_of_one_user_take_no_room_from_another(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(ipc, "_OTHERS_BYTES_MAX", 4 << 20)
 
     async def test(house: House) -> None:
         others = Others(house, monkeypatch)
-        change = frames.frame(protocol.encode(protocol.CibChange(serial=1, request="r", kind="modify", xml=bytes(1_500_000))))
+        change = frames.frame(
+            protocol.encode(protocol.CibChange(serial=1, request="r", kind="modify", xml=bytes(1_500_000)))
+        )
         for count, uid in enumerate((4242, 4242, 4243), 1):
             client, rest = await others.dial(uid), memoryview(change)
             while rest:

@@ -53,7 +53,9 @@ def test_what_was_agreed_counts_and_links_are_the_files(config: Path) -> None:
     started = node_settings(config)
     assert started.token_ms == 3_000
     assert started.links == load_settings(config).links
-    assert take(config, config.parent, agreed_of(config, token_ms=4_000, epoch=2)) is True  # what somebody has edited stays
+    assert (
+        take(config, config.parent, agreed_of(config, token_ms=4_000, epoch=2)) is True
+    )  # what somebody has edited stays
     assert load_settings(config).token_ms == 5_000 and node_settings(config).token_ms == 4_000
 
 
@@ -105,7 +107,9 @@ def test_a_damaged_copy_is_none_and_a_newer_one_is_refused(config: Path) -> None
 
 def test_version_1_is_read(tmp_path: Path) -> None:
     """What stands here was written by the first release that keeps settings; never change it."""
-    text = '{"cluster":"web","nodes":[{"name":"n1","id":1}],"links":[],"engine":"heartbeat","token_ms":1000,"quorum":{},'
+    text = (
+        '{"cluster":"web","nodes":[{"name":"n1","id":1}],"links":[],"engine":"heartbeat","token_ms":1000,"quorum":{},'
+    )
     text += '"epoch":7,"identity":"c0ffee"}\n'
     digest = "7c650f9c14c104e2ac9d092d52b0e6cf6a34bff5da909734e92322c220910e98"
     (tmp_path / NAME).write_text(f"quorate-settings 1 sha256={digest}\n{text}")

@@ -24,7 +24,9 @@ def mountinfo(name: bytes) -> bytes:
 
 
 @pytest.mark.parametrize("name", NAMES)
-def test_a_mount_point_does_not_keep_a_manager_from_starting(name: bytes, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_mount_point_does_not_keep_a_manager_from_starting(
+    name: bytes, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     table, real_open = tmp_path / "mountinfo", io.open
     table.write_bytes(mountinfo(name))
 

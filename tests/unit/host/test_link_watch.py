@@ -17,12 +17,15 @@ from quorate.model.settings import Settings
 from tests import build
 from tests.waiting import come
 
-TEXT = build.settings_toml() + """
+TEXT = (
+    build.settings_toml()
+    + """
 [[links]]
 name = "cable"
 kind = "serial"
 devices = { n1 = "/dev/ttyS0", n2 = "/dev/ttyS0" }
 """
+)
 SILENT = LinkEvidence(is_heard=False, carrier=True, peer_macs=frozenset(), echo=False)
 
 
@@ -65,7 +68,9 @@ class LinkWatchRig:
         self.watch.on_event(group.Diagnosis(code="one-way", peer=NodeId(2), link="net0", fields={}))
 
     def link(self, up: bool, link: str = "net0", peer: int = 2) -> None:
-        self.watch.on_event(group.LinkChanged(peer=peer, link=link, up=up, cause="no heartbeat within the token time-out"))
+        self.watch.on_event(
+            group.LinkChanged(peer=peer, link=link, up=up, cause="no heartbeat within the token time-out")
+        )
 
 
 def scenario(monkeypatch: pytest.MonkeyPatch, act: Callable[[LinkWatchRig], Awaitable[None]]) -> LinkWatchRig:
@@ -119,7 +124,9 @@ def test_one_way_is_looked_at_while_the_engine_says_so_and_told_again_when_it_is
             rig.one_way()
             rig.now += 10 * SECOND
         await rig.turn()
-        rig.sight = LinkEvidence(is_heard=True, carrier=True, echo=True)  # mended: nothing is said, and the link was up all the time
+        rig.sight = LinkEvidence(
+            is_heard=True, carrier=True, echo=True
+        )  # mended: nothing is said, and the link was up all the time
         rig.now += 60 * SECOND
         for _ in range(3):
             await rig.turn()

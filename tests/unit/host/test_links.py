@@ -50,7 +50,9 @@ def test_one_datagram_goes_to_each_peer_and_tells_its_source(nodes: list[UdpLink
 
 
 @pytest.mark.parametrize("is_refused", [False, True], ids=["in one call", "where the way takes no runs"])
-def test_several_datagrams_arrive_as_they_are(nodes: list[UdpLink], monkeypatch: pytest.MonkeyPatch, is_refused: bool) -> None:
+def test_several_datagrams_arrive_as_they_are(
+    nodes: list[UdpLink], monkeypatch: pytest.MonkeyPatch, is_refused: bool
+) -> None:
     if is_refused:
         monkeypatch.setattr(udp, "send_run", lambda *_: False)
     one, two, three = nodes
@@ -65,7 +67,9 @@ def test_several_datagrams_arrive_as_they_are(nodes: list[UdpLink], monkeypatch:
         assert received == datagrams
 
 
-def test_a_flood_from_other_ports_does_not_keep_the_nodes_out(nodes: list[UdpLink], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_flood_from_other_ports_does_not_keep_the_nodes_out(
+    nodes: list[UdpLink], monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(udp, "OTHERS_PER_SECOND", 10)
     monkeypatch.setattr(udp.clock, "now", lambda: 0)
     one, two, _ = nodes
@@ -103,7 +107,9 @@ def test_an_address_that_is_not_local_is_told() -> None:
 
 def test_sending_that_the_system_refuses_is_a_cause_not_an_error(nodes: list[UdpLink]) -> None:
     port = int(nodes[0].address_of(2).rpartition(":")[2])
-    assert nodes[0].adopt(UdpLink("lan", 0, port, 1, {**ADDRESSES, 2: "255.255.255.255"}))  # broadcast without permission
+    assert nodes[0].adopt(
+        UdpLink("lan", 0, port, 1, {**ADDRESSES, 2: "255.255.255.255"})
+    )  # broadcast without permission
     assert f"sending to 255.255.255.255:{port} failed" in (nodes[0].send((2,), [b"x"], 0) or "")
 
 
@@ -112,8 +118,14 @@ def test_a_peers_former_address_counts_until_the_settings_are_settled(nodes: lis
     former = ADDRESSES[2]
     assert not nodes[0].adopt(UdpLink("lan", 0, port + 1, 1, ADDRESSES)), "another port is another socket"
     assert nodes[0].adopt(UdpLink("lan", 0, port, 1, {**ADDRESSES, 2: "127.0.77.2"}))
-    assert nodes[0].is_from(2, former) and nodes[0].is_from(2, "127.0.77.2") and nodes[0].address_of(2) == f"127.0.77.2:{port}"
-    assert nodes[0].sender_at(former) == nodes[0].sender_at("127.0.77.2") == 2, "the parts of its large packets come from both"
+    assert (
+        nodes[0].is_from(2, former)
+        and nodes[0].is_from(2, "127.0.77.2")
+        and nodes[0].address_of(2) == f"127.0.77.2:{port}"
+    )
+    assert nodes[0].sender_at(former) == nodes[0].sender_at("127.0.77.2") == 2, (
+        "the parts of its large packets come from both"
+    )
     nodes[0].send((2,), [b"to both"], 0)
     wait_for(nodes[1])
     assert nodes[1].receive(9) == [(b"to both", ADDRESSES[1])]

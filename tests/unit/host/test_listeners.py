@@ -47,7 +47,9 @@ def test_a_socket_and_its_name_stay_until_the_address_changes(listeners: Listene
     assert place_of(tmp_path) == "" and listeners.of(second) == {}
 
 
-def test_a_port_that_another_program_has_is_told_once_and_taken_when_it_is_free(listeners: Listeners, tmp_path: Path) -> None:
+def test_a_port_that_another_program_has_is_told_once_and_taken_when_it_is_free(
+    listeners: Listeners, tmp_path: Path
+) -> None:
     with socket.socket() as other:
         other.bind(("127.0.0.1", 0))
         other.listen()

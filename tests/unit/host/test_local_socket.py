@@ -100,7 +100,9 @@ def test_programs_that_connect_without_end_are_told_then_cut_and_root_is_served(
     told = received(programs[CONNECTIONS_MAX])
     assert told is not None and b"programs are connected" in told
     assert received(programs[-1]) == b""
-    assert len(os.listdir("/proc/self/fd")) - before < (4 + 2) * CONNECTIONS_MAX  # this side's, and not as many of the engine's
+    assert (
+        len(os.listdir("/proc/self/fd")) - before < (4 + 2) * CONNECTIONS_MAX
+    )  # this side's, and not as many of the engine's
     operator = place.dial(0)
     operator.send(frames.frame(engine_control.encode(engine_control.KeysAsked())))
     place.turn()
@@ -115,7 +117,9 @@ def test_programs_of_one_user_take_no_place_from_anothers(place: Place) -> None:
     place.turn()
     assert [received(each) for each in others] == [None] * 3
     told = [received(each) for each in busy]
-    assert all(each is not None and b"programs are connected" in each for each in told[:3]) and told[3:] == [None] * (CONNECTIONS_MAX - 3)
+    assert all(each is not None and b"programs are connected" in each for each in told[:3]) and told[3:] == [None] * (
+        CONNECTIONS_MAX - 3
+    )
 
 
 def test_who_is_neither_root_nor_in_the_group_is_refused(place: Place) -> None:

@@ -13,7 +13,9 @@ import pytest
 from quorate.host import memory
 from tests.waiting import PATIENCE_SECONDS
 
-pytestmark = pytest.mark.skipif(not hasattr(ctypes.CDLL(None), "malloc_trim"), reason="this C library has no malloc_trim")
+pytestmark = pytest.mark.skipif(
+    not hasattr(ctypes.CDLL(None), "malloc_trim"), reason="this C library has no malloc_trim"
+)
 
 
 def resident() -> int:
@@ -50,5 +52,7 @@ until(lambda: most - resident() > 20_000_000, "the free pages are kept")
 
 
 def test_a_process_gives_back_what_it_needed_for_a_moment() -> None:
-    done = subprocess.run([sys.executable, "-c", PROGRAM], capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False)
+    done = subprocess.run(
+        [sys.executable, "-c", PROGRAM], capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False
+    )
     assert (done.returncode, done.stderr) == (0, "")

@@ -29,9 +29,10 @@ class Receiver:
         return self.assembler.take(SENDER, part, 0, anything)
 
 
-
 def packet(number: int, size: int, incarnation: int = 7) -> bytes:
-    header = wire.Header(cluster=1, source=2, link=0, key_epoch=1, incarnation=incarnation, sequence=number, version=2).pack()
+    header = wire.Header(
+        cluster=1, source=2, link=0, key_epoch=1, incarnation=incarnation, sequence=number, version=2
+    ).pack()
     return header + bytes([number]) * (size - len(header))
 
 
@@ -39,7 +40,9 @@ def test_what_fits_into_a_frame_is_left_as_it_is() -> None:
     assert cut(packet(1, ROOM), ROOM) == [packet(1, ROOM)]
 
 
-@given(sizes=st.lists(st.integers(ROOM + 1, wire.PACKET_BYTES_MAX + 64), min_size=1, max_size=6), seed=st.integers(0, 99))
+@given(
+    sizes=st.lists(st.integers(ROOM + 1, wire.PACKET_BYTES_MAX + 64), min_size=1, max_size=6), seed=st.integers(0, 99)
+)
 def test_packets_come_whole_in_whatever_order_their_parts_come(sizes: list[int], seed: int) -> None:
     sent = [packet(number, size) for number, size in enumerate(sizes, 1)]
     parts = [part for each in sent for part in cut(each, ROOM)]
@@ -52,7 +55,10 @@ def test_packets_come_whole_in_whatever_order_their_parts_come(sizes: list[int],
 
 def test_all_packets_that_may_be_under_way_come_whole_where_each_datagram_takes_its_own_time() -> None:
     window = engine_configuration(1, 1, (), 1000)
-    sent = [packet(number, wire.PACKET_BYTES_MAX) for number in range(1, 2 + window.window_bytes // window.fragment_large_bytes)]
+    sent = [
+        packet(number, wire.PACKET_BYTES_MAX)
+        for number in range(1, 2 + window.window_bytes // window.fragment_large_bytes)
+    ]
     arriving = [part for each in sent for part in cut(each, ROOM)]
     random.Random(1).shuffle(arriving)
     assembler = Receiver()
@@ -69,7 +75,9 @@ def test_a_packet_with_a_lost_part_is_lost_alone() -> None:
 def test_what_a_peer_left_incomplete_does_not_spoil_packets_of_its_next_run() -> None:
     assembler = Receiver()
     assert [assembler.take(part) for part in cut(packet(1, 8000), ROOM)[1:]] == [None] * 5
-    assert [assembler.take(part) for part in cut(packet(1, 8000, incarnation=8), ROOM)] == [None] * 5 + [packet(1, 8000, incarnation=8)]
+    assert [assembler.take(part) for part in cut(packet(1, 8000, incarnation=8), ROOM)] == [None] * 5 + [
+        packet(1, 8000, incarnation=8)
+    ]
 
 
 def test_it_is_asked_once_whether_a_packet_may_come() -> None:
@@ -97,7 +105,9 @@ def test_parts_of_nothing_take_little_room_for_a_short_time() -> None:
                 assert assembler.take((0, sender), part, 0, anything) is None
     assert BYTES_MAX - 16 * ROOM < assembler.held <= BYTES_MAX
     parts = cut(packet(3, 8000), ROOM)
-    assert [assembler.take((1, 1), part, 1, anything) for part in parts][-1] == packet(3, 8000), "another sender has room all the same"
+    assert [assembler.take((1, 1), part, 1, anything) for part in parts][-1] == packet(3, 8000), (
+        "another sender has room all the same"
+    )
     assembler.forget(LIFE_NS + 1)
     assert assembler.held == 0 and not assembler._senders
 

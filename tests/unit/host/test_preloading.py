@@ -38,7 +38,11 @@ server.run({}, run)
 def test_the_tool_server_imports_nothing_itself(tmp_path: Path) -> None:
     (tmp_path / "quorate.toml").write_text(build.settings_toml(f'state_dir = "{tmp_path}"\nrun_dir = "{tmp_path}"\n'))
     done = subprocess.run(
-        [sys.executable, "-c", SERVER, str(tmp_path)], capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False
+        [sys.executable, "-c", SERVER, str(tmp_path)],
+        capture_output=True,
+        text=True,
+        timeout=PATIENCE_SECONDS,
+        check=False,
     )
     assert (done.returncode, done.stdout, done.stderr) == (0, "", "")
 

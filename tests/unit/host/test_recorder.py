@@ -22,7 +22,9 @@ from quorate.model.sentences import Sentence, say
 from quorate.model.state.recording import RecordingError, opened
 from tests.waiting import PATIENCE_SECONDS
 
-STARTED = ev.Started(boot_id="b", incarnation=1, stored=ev.StoredState(promised=0, position=Position(0, 0), cib=None), wall=5)
+STARTED = ev.Started(
+    boot_id="b", incarnation=1, stored=ev.StoredState(promised=0, position=Position(0, 0), cib=None), wall=5
+)
 
 
 class House:
@@ -115,7 +117,9 @@ def test_the_ring_keeps_the_newest_files(tmp_path: Path, quick: None, monkeypatc
     assert house.told == []
 
 
-def test_a_full_disk_ends_the_recording_with_one_warning(tmp_path: Path, quick: None, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_full_disk_ends_the_recording_with_one_warning(
+    tmp_path: Path, quick: None, monkeypatch: pytest.MonkeyPatch
+) -> None:
     house = House(tmp_path / "recording")
     house.hear(STARTED)
     until(lambda: house.written() == 1)
@@ -131,7 +135,9 @@ def test_a_full_disk_ends_the_recording_with_one_warning(tmp_path: Path, quick: 
     assert events_in(house.files[0])[0] == STARTED
 
 
-def test_it_goes_on_when_the_disk_has_room_for_all_of_it(tmp_path: Path, quick: None, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_it_goes_on_when_the_disk_has_room_for_all_of_it(
+    tmp_path: Path, quick: None, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(recorder, "_AGAIN_S", 0.01)
     monkeypatch.setattr(recorder, "ROOM", 2**62)
     house = House(tmp_path / "recording")
@@ -164,7 +170,9 @@ def test_a_disk_that_hangs_fills_no_memory(tmp_path: Path, monkeypatch: pytest.M
     hangs, gate, write = threading.Event(), threading.Event(), os.write
     monkeypatch.setattr(recorder, "WAITING_MAX", 50)
     monkeypatch.setattr(recorder, "_EVERY_S", 0.3)
-    monkeypatch.setattr(recorder.os, "write", lambda *given: (hangs.set(), gate.wait(PATIENCE_SECONDS), write(*given))[2])
+    monkeypatch.setattr(
+        recorder.os, "write", lambda *given: (hangs.set(), gate.wait(PATIENCE_SECONDS), write(*given))[2]
+    )
     house = House(tmp_path / "recording")
     for _ in range(10):  # they wait behind the checkpoint, with which the disk hangs
         house.hear(ev.TimerFired(name="node-options"))
@@ -186,7 +194,9 @@ def test_a_state_that_cannot_be_kept_does_not_end_the_manager(tmp_path: Path) ->
     house.hear(ev.TimerFired(name="node-options"))
     house.recorder.close()
     ((severity, code, fields),) = house.told
-    assert (severity, code) == ("warning", "recording-ended") and "the manager's state cannot be kept" in fields["error"]
+    assert (severity, code) == ("warning", "recording-ended") and "the manager's state cannot be kept" in fields[
+        "error"
+    ]
 
 
 def test_a_damaged_file_is_read_up_to_the_damage(tmp_path: Path, quick: None) -> None:

@@ -39,7 +39,9 @@ def config(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.delenv("QUORATE_RUN", raising=False)
     path = tmp_path / "quorate.toml"
     path.write_text(build.settings_toml(SETTINGS, nodes=1, network="127.0.0").format(tmp_path))
-    subprocess.run([sys.executable, "-m", "quorate.command", "keygen", str(tmp_path / "authkey")], check=True, capture_output=True)
+    subprocess.run(
+        [sys.executable, "-m", "quorate.command", "keygen", str(tmp_path / "authkey")], check=True, capture_output=True
+    )
     where = places.places(places.load_settings(path))
     places.make_places(where)
     storage = Storage(where.state / "cib")
@@ -73,7 +75,9 @@ def test_a_sound_installation_can_take_over(config: Path) -> None:
         ("state/cib/cib-1.xml", "<cib/>", "can read none of the stored configurations"),
     ],
 )
-def test_what_the_new_version_cannot_use_is_told_and_nothing_changes(config: Path, place: str, text: str, expected: str) -> None:
+def test_what_the_new_version_cannot_use_is_told_and_nothing_changes(
+    config: Path, place: str, text: str, expected: str
+) -> None:
     (config.parent / place).write_text(text)
     told = said(config)
     assert expected in told and "Nothing has changed." in told
@@ -92,7 +96,9 @@ def test_a_supervisor_that_hands_over_something_else_is_not_replaced(config: Pat
 
 def test_a_node_that_is_too_old_and_one_that_does_not_run(config: Path) -> None:
     told = config.parent / "run" / "supervisor"
-    told.write_text(told.read_text().replace(str(os.getpid()), "1"))  # of a former run, whose number another process has
+    told.write_text(
+        told.read_text().replace(str(os.getpid()), "1")
+    )  # of a former run, whose number another process has
     assert "it is older than `quorate reload`" in said(config)
     told.unlink()
     assert "it is older than `quorate reload`. Upgrade this node with maintenance once" in said(config)
@@ -113,9 +119,6 @@ def test_a_newer_state_is_refused_and_an_older_one_is_marked(tmp_path: Path) -> 
     (tmp_path / "format").write_text(f"{state_format.FORMAT + 1}\n")
     with pytest.raises(places.PlaceError, match="newer release"):
         state_format.check(tmp_path)
-
-
-# ---- making way -----------------------------------------------------------------------------------------------------------
 
 
 def handed(place: Path, lock: int) -> handover.Handover:
@@ -151,7 +154,9 @@ def test_while_the_files_are_gone_the_children_live_on_and_it_is_tried_again(tmp
     package.mkdir(parents=True)
     (package / "__init__.py").write_text("")
     with open(tmp_path / "said", "w") as log:
-        process = subprocess.Popen([sys.executable, "-c", MAKES_WAY, str(tmp_path)], stdout=subprocess.PIPE, stderr=log, text=True)
+        process = subprocess.Popen(
+            [sys.executable, "-c", MAKES_WAY, str(tmp_path)], stdout=subprocess.PIPE, stderr=log, text=True
+        )
     try:
         assert process.stdout is not None
         child = int(process.stdout.readline())
@@ -160,14 +165,13 @@ def test_while_the_files_are_gone_the_children_live_on_and_it_is_tried_again(tmp
         assert process.poll() is None
         package.rename(tmp_path / "away")
         package.symlink_to(Path(handover.__file__).parents[2])
-        until(lambda: f"{tmp_path}/none.toml: there is no such file" in (tmp_path / "said").read_text())  # the whole program is there
+        until(
+            lambda: f"{tmp_path}/none.toml: there is no such file" in (tmp_path / "said").read_text()
+        )  # the whole program is there
         os.kill(child, 0)
     finally:
         process.kill()
         process.communicate()
-
-
-# ---- replacing ------------------------------------------------------------------------------------------------------------
 
 
 class House:
@@ -179,7 +183,9 @@ class House:
         for child in self.children.values():
             self.run(child, ["sleep", "600"])
         StampWriter(place / "stamp", clock.now())
-        self.replacement = Replacement(self.children, lambda child: self.run(child, child.program), StampReader(place / "stamp"))
+        self.replacement = Replacement(
+            self.children, lambda child: self.run(child, child.program), StampReader(place / "stamp")
+        )
 
     def run(self, child: Child, program: list[str] | Callable[[], int]) -> None:
         made = subprocess.Popen(program if isinstance(program, list) else ["sleep", "600"])
@@ -231,7 +237,9 @@ def test_an_engine_ends_only_when_the_next_one_is_ready(tmp_path: Path) -> None:
             house.reap()
             following = house.children.get("next engine")
             if house.children["engine"].process == 0:
-                assert following is not None and Path(f"/proc/{following.process}/comm").read_text() == "quorate-ready\n"
+                assert (
+                    following is not None and Path(f"/proc/{following.process}/comm").read_text() == "quorate-ready\n"
+                )
                 assert house.replacement.is_between
             house.replacement.turn(clock.now())
             return house.children["engine"].process not in (0, former)

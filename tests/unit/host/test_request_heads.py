@@ -21,7 +21,9 @@ REFUSED = {
     "the-same-host-twice": b"GET / HTTP/1.1\r\nHost: n1\r\nHost: n1\r\n\r\n",
     "no-host": b"GET / HTTP/1.1\r\n\r\n",
     "two-lengths": b"POST / HTTP/1.1\r\n" + HOST + b"Content-Length: 1\r\nContent-Length: 2\r\n\r\nab",
-    "length-and-chunks": b"POST / HTTP/1.1\r\n" + HOST + b"Content-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
+    "length-and-chunks": b"POST / HTTP/1.1\r\n"
+    + HOST
+    + b"Content-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
     "unknown-coding": b"POST / HTTP/1.1\r\n" + HOST + b"Transfer-Encoding: gzip\r\n\r\nab",
     "space-before-colon": b"GET / HTTP/1.1\r\nHost : n1\r\n\r\n",
     "zero-byte": b"GET / HTTP/1.1\r\n" + HOST + b"X: a\0b\r\n\r\n",
@@ -48,7 +50,9 @@ def answered(raw: bytes) -> tuple[int, str]:
             reader, writer = await asyncio.open_connection(*listening.getsockname())
             writer.write(raw)
             head = await asyncio.wait_for(reader.readuntil(b"\r\n\r\n"), PATIENCE_SECONDS)
-            length = next(int(line.split(b":")[1]) for line in head.splitlines() if line.lower().startswith(b"content-length"))
+            length = next(
+                int(line.split(b":")[1]) for line in head.splitlines() if line.lower().startswith(b"content-length")
+            )
             body = await reader.readexactly(length)
             writer.close()
             server.should_exit = True
@@ -70,7 +74,10 @@ def test_it_is_said_what_is_wrong() -> None:
 
 
 def test_a_whole_address_counts_instead_of_the_header() -> None:
-    assert answered(b"GET http://elsewhere.example:81/ HTTP/1.1\r\n" + HOST + b"\r\n") == (200, "elsewhere.example:81 []")
+    assert answered(b"GET http://elsewhere.example:81/ HTTP/1.1\r\n" + HOST + b"\r\n") == (
+        200,
+        "elsewhere.example:81 []",
+    )
 
 
 def test_what_proxies_and_old_programs_send_is_answered() -> None:

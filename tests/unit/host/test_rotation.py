@@ -108,7 +108,9 @@ def test_after_the_end_nobody_is_told_to_end_it_again() -> None:
         ((2,), (1,), "no key in common"),
     ],
 )
-def test_a_file_that_would_part_the_nodes_is_refused(running: tuple[int, ...], found: tuple[int, ...], said: str) -> None:
+def test_a_file_that_would_part_the_nodes_is_refused(
+    running: tuple[int, ...], found: tuple[int, ...], said: str
+) -> None:
     rotation = fresh(*running)
     before = (rotation.sends, rotation.accepts)
     assert said in rotation.reload(found, UP, 0)
@@ -157,8 +159,6 @@ def test_epochs_go_round() -> None:
     assert [key.epoch for key in authkey.parse(authkey.render(keys), "f")] == [1, 255]
 
 
-# ---- the seal under two keys ---------------------------------------------------------------------------------------
-
 OLD, NEW = (authkey.AuthKey(epoch=epoch, secret=bytes([epoch]) * 32) for epoch in (1, 2))
 
 
@@ -174,7 +174,11 @@ def test_sequences_go_on_across_keys_so_one_window_covers_both() -> None:
     sender.send_with(2)
     second = sender.seal(0, b"second")
     headers = [wire.unpack_header(each) for each in (first, probe, second)]
-    assert [header.sequence for header in headers] == [1, 2, 3] and [header.key_epoch for header in headers] == [1, 2, 2]
+    assert [header.sequence for header in headers] == [1, 2, 3] and [header.key_epoch for header in headers] == [
+        1,
+        2,
+        2,
+    ]
     assert [opened(receiver, each) for each in (first, probe, second)] == [b"first", b"probe", b"second"]
 
 

@@ -102,7 +102,11 @@ def test_a_full_run_directory_is_reported_once_and_so_is_its_recovery(run: Path,
     assert codes == ["run-directory-full", "run-directory-room"]
     requests = [event.request for event in posted if isinstance(event, events.Asked)]
     assert [request.task for request in requests if isinstance(request, protocol.AlertRaised)] == codes
-    assert [request.value for request in requests if isinstance(request, protocol.AttributeSet)] == [None, str(run), None]
+    assert [request.value for request in requests if isinstance(request, protocol.AttributeSet)] == [
+        None,
+        str(run),
+        None,
+    ]
 
 
 def test_the_reserve_of_the_state_directory_holds_inodes_too(run: Path) -> None:

@@ -38,7 +38,9 @@ def test_a_stamp_is_read_as_it_was_written_and_a_new_writer_replaces_it(tmp_path
 def test_a_stamp_that_is_being_written_is_never_read_as_an_old_one(tmp_path: Path) -> None:
     """Its reader would kill a healthy manager, or let the watchdog strike."""
     path, times = tmp_path / "stamp", (2**56 - 1, 2**56)
-    stamping = f"from quorate.host.stamp import *\nw = StampWriter(Path({str(path)!r}), {times[0]})\nprint(flush=True)\n"
+    stamping = (
+        f"from quorate.host.stamp import *\nw = StampWriter(Path({str(path)!r}), {times[0]})\nprint(flush=True)\n"
+    )
     stamping += f"for _ in range(200_000):\n for now in {times}: w.stamp(now, 1)"
     reader, seen = StampReader(path), set()
     with subprocess.Popen([sys.executable, "-Pc", stamping], stdout=subprocess.PIPE) as writer:
@@ -130,7 +132,9 @@ def test_a_log_writes_whole_lines_above_its_threshold_and_reopens(tmp_path: Path
 
 
 @pytest.mark.parametrize("is_journal", [True, False])
-def test_only_the_journal_is_spared_the_time(is_journal: bool, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]) -> None:
+def test_only_the_journal_is_spared_the_time(
+    is_journal: bool, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
+) -> None:
     """systemd sets the variable also where a unit's output goes into a file."""
     told = os.fstat(2)
     monkeypatch.setenv("JOURNAL_STREAM", f"{told.st_dev}:{told.st_ino if is_journal else told.st_ino + 1}")

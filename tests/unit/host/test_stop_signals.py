@@ -37,11 +37,17 @@ OWN = StopSignal(name="SIGINT", pid=os.getpid(), process=Path("/proc/self/comm")
     ],
     ids=["directly", "passed on", "by an earlier supervisor", "the PID was reused"],
 )
-def test_the_sender_is_named_if_it_is_known(is_supervisor: bool, passed_on: StopSignal | None, expected: StopSignal) -> None:
-    with subprocess.Popen([sys.executable, "-c", RECEIVER, str(os.getpid() if is_supervisor else 0)], stdout=subprocess.PIPE) as receiver:
+def test_the_sender_is_named_if_it_is_known(
+    is_supervisor: bool, passed_on: StopSignal | None, expected: StopSignal
+) -> None:
+    with subprocess.Popen(
+        [sys.executable, "-c", RECEIVER, str(os.getpid() if is_supervisor else 0)], stdout=subprocess.PIPE
+    ) as receiver:
         assert receiver.stdout.readline() == b"0\n"
         if passed_on is None:
             receiver.send_signal(signal.SIGINT)
         else:
             pass_on(passed_on, receiver.pid)
-        assert msgspec.json.decode(receiver.communicate(timeout=PATIENCE_SECONDS)[0], type=list[StopSignal]) == [expected]
+        assert msgspec.json.decode(receiver.communicate(timeout=PATIENCE_SECONDS)[0], type=list[StopSignal]) == [
+            expected
+        ]

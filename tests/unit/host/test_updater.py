@@ -39,7 +39,9 @@ class Machine:
         (self.root / name).parent.mkdir(parents=True, exist_ok=True)
         (self.root / name).write_text(text)
 
-    def do(self, task: Task, survey: Survey | None = None, options: Options | None = None, kernel: str = "") -> TaskResult:
+    def do(
+        self, task: Task, survey: Survey | None = None, options: Options | None = None, kernel: str = ""
+    ) -> TaskResult:
         job = UpdateJob(survey=survey, options=options or Options(), kernel=kernel)
         return service.Tasks("n1", "quorate", self.root / "output.log", {}, lambda: None).do(task, job)
 
@@ -60,24 +62,36 @@ def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Machine:
 
 def test_apt_installs_the_versions_of_the_plan(machine: Machine) -> None:
     machine.program("dpkg")
-    machine.program("apt-get", f"*--simulate*) echo '{APT_LIST}';;\n*install*) read x || echo \"Configuration file '/etc/a'\";;")
+    machine.program(
+        "apt-get", f"*--simulate*) echo '{APT_LIST}';;\n*install*) read x || echo \"Configuration file '/etc/a'\";;"
+    )
     survey = machine.do(Task.SURVEY).survey
     packages = (Package("libc6:i386", "2.36-9+deb12u4", "2.36-9"), Package("linux-image-6.1.0-18-amd64", "6.1.76-1"))
-    assert survey == Survey(manager="apt", count=2, packages=packages, kept_back=("held-one", "held-two"), reboot="a new kernel")
+    assert survey == Survey(
+        manager="apt", count=2, packages=packages, kept_back=("held-one", "held-two"), reboot="a new kernel"
+    )
     assert machine.do(Task.INSTALL, survey).notes == ("/etc/a is kept as it was; the package's is /etc/a.dpkg-dist",)
-    assert machine.call("install").endswith("install -- libc6:i386=2.36-9+deb12u4") and "--force-confold" in machine.call("install")
+    assert machine.call("install").endswith(
+        "install -- libc6:i386=2.36-9+deb12u4"
+    ) and "--force-confold" in machine.call("install")
 
 
 @pytest.mark.parametrize(
     ("program", "cases", "sentence"),
     [
-        ("apt-get", "*update) echo 'E: Failed to fetch x'; exit 100;;", "source does not answer (apt-get ends with 100: E: Failed"),
+        (
+            "apt-get",
+            "*update) echo 'E: Failed to fetch x'; exit 100;;",
+            "source does not answer (apt-get ends with 100: E: Failed",
+        ),
         ("apt-get", "*check) echo 'E: Could not get lock'; exit 100;;", "the package database is locked or broken"),
         ("dpkg", "--audit) echo half configured;;", "an earlier installation is not complete"),
         ("systemctl", "is-enabled*) exit 1;;", "systemctl enable quorate"),
     ],
 )
-def test_what_is_wrong_is_found_before_a_node_is_emptied(machine: Machine, program: str, cases: str, sentence: str) -> None:
+def test_what_is_wrong_is_found_before_a_node_is_emptied(
+    machine: Machine, program: str, cases: str, sentence: str
+) -> None:
     machine.program("dpkg")
     machine.program("apt-get")
     machine.program(program, cases)
@@ -95,7 +109,10 @@ def test_a_full_disk_and_a_missing_program(machine: Machine, monkeypatch: pytest
 
 def test_dnf_does_not_hide_a_failed_script(machine: Machine) -> None:
     machine.program("rpm")
-    machine.program("dnf", "*repoquery*) echo 'new bash.x86_64 0:5.1.8-9.el9';;\n*upgrade*) echo 'warning: %post(bash) scriptlet failed';;")
+    machine.program(
+        "dnf",
+        "*repoquery*) echo 'new bash.x86_64 0:5.1.8-9.el9';;\n*upgrade*) echo 'warning: %post(bash) scriptlet failed';;",
+    )
     survey = machine.do(Task.SURVEY).survey
     assert "scriptlet failed" in machine.do(Task.INSTALL, survey).problem
     assert machine.call(" upgrade ") == "dnf -y upgrade bash-0:5.1.8-9.el9.x86_64"
@@ -104,7 +121,9 @@ def test_dnf_does_not_hide_a_failed_script(machine: Machine) -> None:
 @pytest.mark.parametrize(("code", "is_good"), [(0, True), (102, True), (106, False), (107, False)])
 def test_the_exit_codes_of_zypper(machine: Machine, code: int, is_good: bool) -> None:
     machine.program("rpm")
-    machine.program("zypper", f"*list-updates) echo '{ZYPPER_LIST}';;\n*install*) exit {code};;\n*needs-rebooting) exit 102;;")
+    machine.program(
+        "zypper", f"*list-updates) echo '{ZYPPER_LIST}';;\n*install*) exit {code};;\n*needs-rebooting) exit 102;;"
+    )
     result = machine.do(Task.INSTALL, machine.do(Task.SURVEY).survey)
     assert (not result.problem, bool(result.reboot)) == (is_good, is_good)
     assert machine.call(" install ").endswith("-- vim.x86_64=9.1-2.1")
@@ -116,7 +135,9 @@ def test_the_newest_kernel_of_the_same_flavour_must_run_after_the_reboot(machine
     machine.program("own")
     result = machine.do(Task.INSTALL, options=Options(program=("own",)))
     assert result.kernel == "6.1.0-18-amd64" and result.reboot
-    assert "booted the kernel 6.1.0-9-amd64, not 6.1.0-18-amd64" in machine.do(Task.CONFIRM, kernel=result.kernel).problem
+    assert (
+        "booted the kernel 6.1.0-9-amd64, not 6.1.0-18-amd64" in machine.do(Task.CONFIRM, kernel=result.kernel).problem
+    )
 
 
 def test_a_check_that_hangs_is_ended(machine: Machine) -> None:
@@ -131,7 +152,9 @@ def test_the_doctor_names_what_is_not_wired_up(machine: Machine) -> None:
     machine.file("etc/apt/apt.conf.d/50unattended-upgrades", '//Unattended-Upgrade::Automatic-Reboot "true";\n')
     assert [each.place for each in patching.patching_problems()] == ["needrestart"]
     machine.file("etc/apt/apt.conf.d/52mine", 'Unattended-Upgrade::Automatic-Reboot "true";\n')
-    machine.file("usr/lib/systemd/logind.conf.d/unattended-upgrades-logind-maxdelay.conf", "[Login]\nInhibitDelayMaxSec=30\n")
+    machine.file(
+        "usr/lib/systemd/logind.conf.d/unattended-upgrades-logind-maxdelay.conf", "[Login]\nInhibitDelayMaxSec=30\n"
+    )
     machine.file("etc/systemd/logind.conf.d/10-early.conf", "[Login]\nInhibitDelayMaxSec=1h\n")
     assert "only 30 s" in str(list(patching.patching_problems())[-1])
     machine.file(patching.DROP_IN[1:], "[Login]\nInhibitDelayMaxSec=30min\n")

@@ -65,7 +65,9 @@ print(*sorted(name for name in set(sys.modules) - before if name.startswith("quo
 
 
 def test_a_first_decision_loads_no_more_of_this_program() -> None:
-    done = subprocess.run([sys.executable, "-c", PROGRAM], capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False)
+    done = subprocess.run(
+        [sys.executable, "-c", PROGRAM], capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False
+    )
     assert (done.stdout, done.stderr) == ("\n", "")
 
 
@@ -74,5 +76,7 @@ def test_what_serves_remote_nodes_is_loaded_where_there_are_some(tmp_path: Path)
     (tmp_path / "cib").mkdir()
     (tmp_path / "cib" / "cib-1.xml").write_bytes(CIB)
     assert "quorate.host.remote.calls" not in preloading.shared_by(chosen)
-    (tmp_path / "cib" / "journal-1").write_bytes(b'<primitive id="far" class="ocf" provider="pacemaker" type="remote"/>')
+    (tmp_path / "cib" / "journal-1").write_bytes(
+        b'<primitive id="far" class="ocf" provider="pacemaker" type="remote"/>'
+    )
     assert "quorate.host.remote.calls" in preloading.shared_by(chosen)

@@ -82,7 +82,11 @@ def test_what_is_written_can_be_read() -> None:
     told = NodeUsage(node="n1", total_mib=64, others_mib=5, cpus=8, services=(service,))
     assert read("n1", written(told)) == told
     assert read("n1", written(told) + " odd x=1 y=1/2/3/newer") == NodeUsage(
-        node="n1", total_mib=64, others_mib=5, cpus=8, services=(service, ServiceUsage(name="y", memory_mib=1, peak_mib=2, cpu_percent=3))
+        node="n1",
+        total_mib=64,
+        others_mib=5,
+        cpus=8,
+        services=(service, ServiceUsage(name="y", memory_mib=1, peak_mib=2, cpu_percent=3)),
     )
     for text in ("", "x", "1/2", "1/2/-3", "1/2/9999999999999999999999"):
         assert read("n1", text) is None
@@ -106,7 +110,11 @@ def told() -> list[NodeUsage]:
 @pytest.fixture
 def look(told: list[NodeUsage]) -> UsageLook:
     def post(event: events.Event) -> None:
-        assert isinstance(event, events.Asked) and isinstance(event.request, protocol.AttributeSet) and event.request.private
+        assert (
+            isinstance(event, events.Asked)
+            and isinstance(event.request, protocol.AttributeSet)
+            and event.request.private
+        )
         found = read("n1", event.request.value or "")
         assert found is not None
         told.append(found)
@@ -136,7 +144,9 @@ def test_a_service_that_has_left_is_told_of_with_what_it_needed(
     assert told[-1].services == ()
 
 
-def test_processor_time_becomes_a_percentage(look: UsageLook, told: list[NodeUsage], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_processor_time_becomes_a_percentage(
+    look: UsageLook, told: list[NodeUsage], monkeypatch: pytest.MonkeyPatch
+) -> None:
     now = clock.now()
     for minute, spent in enumerate((100, 130, 160)):
         monkeypatch.setattr(clock, "now", lambda minute=minute: now + minute * 60 * SECOND)
@@ -146,4 +156,6 @@ def test_processor_time_becomes_a_percentage(look: UsageLook, told: list[NodeUsa
 
 def test_the_most_of_a_day() -> None:
     peak = Peak()
-    assert [peak.seen(value, hour * HOUR_NS) for hour, value in ((0, 5), (0, 9), (1, 3), (23, 1), (24, 1), (25, 2))] == [5, 9, 9, 9, 3, 2]
+    assert [
+        peak.seen(value, hour * HOUR_NS) for hour, value in ((0, 5), (0, 9), (1, 3), (23, 1), (24, 1), (25, 2))
+    ] == [5, 9, 9, 9, 3, 2]

@@ -134,14 +134,27 @@ class Process:
         self.place = place
         self.manager = StampWriter(place / "run" / "manager.stamp", clock.now())
         terms = FeederTerms(
-            node_id=1, owed=NOTHING, requested=NOTHING, needs_watchdog=False, fresh_ms=2_000, is_serving=False, manager_pid=os.getpid()
+            node_id=1,
+            owed=NOTHING,
+            requested=NOTHING,
+            needs_watchdog=False,
+            fresh_ms=2_000,
+            is_serving=False,
+            manager_pid=os.getpid(),
         )
         RecordWriter(place / "run" / "feeder.terms").write(terms)
         self.popen = self.start()
 
     def start(self, *more: str) -> subprocess.Popen[bytes]:
         environment = {name: value for name, value in os.environ.items() if name != "QUORATE_RUN"}
-        argv = [sys.executable, "-m", "quorate.host.watchdog.feeder", "--config", str(self.place / "quorate.toml"), *more]
+        argv = [
+            sys.executable,
+            "-m",
+            "quorate.host.watchdog.feeder",
+            "--config",
+            str(self.place / "quorate.toml"),
+            *more,
+        ]
         return subprocess.Popen(argv, env=environment)
 
     def until_armed(self, device: Device) -> None:
@@ -215,9 +228,6 @@ def test_where_the_former_feeder_has_ended_the_next_one_arms_the_watchdog(tmp_pa
         process.popen.wait()
 
 
-# ---- what a driver cannot do ----------------------------------------------------------------------------------------------
-
-
 @pytest.mark.parametrize(
     ("files", "timeout_ms", "said"),
     [
@@ -230,7 +240,9 @@ def test_where_the_former_feeder_has_ended_the_next_one_arms_the_watchdog(tmp_pa
         ({"nowayout": "1\n"}, 5_000, "goes down 5 s after quorate is stopped"),
     ],
 )
-def test_what_a_driver_cannot_do_is_told_by_check(files: dict[str, str], timeout_ms: int, said: str, tmp_path: Path) -> None:
+def test_what_a_driver_cannot_do_is_told_by_check(
+    files: dict[str, str], timeout_ms: int, said: str, tmp_path: Path
+) -> None:
     for name, text in (files | {"identity": "iTCO_wdt\n"}).items():
         (tmp_path / name).write_text(text)
     text = SETTINGS.format(tmp_path).replace("timeout_ms = 2000", f"timeout_ms = {timeout_ms}")

@@ -19,14 +19,13 @@ def away(one: Incident) -> list[tuple[str, float, float | None]]:
     return [(each.resource, each.noticed / SECOND, each.until and each.until / SECOND) for each in one.interruptions]
 
 
-# ---- what was not served ------------------------------------------------------------------------------------------------
-
-
 def test_each_interruption_counts_and_not_the_time_between_them() -> None:
     """A node is emptied, and takes its service back eight seconds later."""
     moves = [*done(0.1, "stop", "n1", took_s=0.1), *done(0.2, "start", "n2", took_s=0.1)]
     home = [*done(8.1, "stop", "n2", took_s=0.1), *done(8.2, "start", "n1", took_s=0.1)]
-    (one,) = incidents([runs(("web", "n1")), typed(0, "crm node standby n1"), *moves, typed(8, "crm node online n1"), *home])
+    (one,) = incidents(
+        [runs(("web", "n1")), typed(0, "crm node standby n1"), *moves, typed(8, "crm node online n1"), *home]
+    )
     assert len(one.interruptions) == 2 and one.cause is IncidentCause.ORDER
     assert "Not served: web for 0.4 s in 2 parts" in told(one)
 
@@ -44,7 +43,15 @@ def test_what_ran_on_a_node_that_is_fenced_before_it_is_missed_was_away() -> Non
         dies(0, "n3", "pgsql"),
         begun(0.4, "stop", "n3", "pgsql"),
         fact(10.4, EntryKind.FAILED, node="n3", resource="pgsql", operation="stop", key="stop-n3-0.4"),
-        fact(10.5, EntryKind.FENCING, node="n3", key="fence", operation="reboot", by="n2", why="pgsql could not be stopped there"),
+        fact(
+            10.5,
+            EntryKind.FENCING,
+            node="n3",
+            key="fence",
+            operation="reboot",
+            by="n2",
+            why="pgsql could not be stopped there",
+        ),
         fact(11.1, EntryKind.FENCED, node="n3", key="fence"),
         *done(11.2, "start", "n2", "fs", took_s=0.5),
         fact(11.7, EntryKind.BEGUN, node="n2", resource="pgsql", operation="start", key="old plan"),
@@ -65,7 +72,16 @@ def test_what_ran_on_a_node_that_is_fenced_before_it_is_missed_was_away() -> Non
 
 
 def test_a_failure_of_an_operation_that_says_nothing_of_the_service_interrupts_nothing() -> None:
-    odd = fact(1, EntryKind.FAILED, node="n1", resource="a", operation="monitr", interval=10 * SECOND, rc=3, why="unimplemented")
+    odd = fact(
+        1,
+        EntryKind.FAILED,
+        node="n1",
+        resource="a",
+        operation="monitr",
+        interval=10 * SECOND,
+        rc=3,
+        why="unimplemented",
+    )
     (one,) = incidents([runs(("a", "n1")), odd])
     assert one.interruptions == () and one.ends is not None and "down" not in told(one)
 
@@ -88,12 +104,12 @@ def test_the_services_of_a_node_whose_manager_is_started_again_run_on() -> None:
     assert incidents(facts) == []
 
 
-# ---- whether it is over -------------------------------------------------------------------------------------------------
-
-
 def _attempts(*seconds: int) -> list[Fact]:
     """Of a device that does not work."""
-    asked = [fact(at, EntryKind.FENCING, node="n2", key=f"f{at}", operation="reboot", by="n1", why="the node is gone") for at in seconds]
+    asked = [
+        fact(at, EntryKind.FENCING, node="n2", key=f"f{at}", operation="reboot", by="n1", why="the node is gone")
+        for at in seconds
+    ]
     failed = [fact(at + 5, EntryKind.NOT_FENCED, node="n2", key=f"f{at}", why="no answer") for at in seconds]
     return sorted(asked + failed, key=lambda each: each.at)
 
@@ -111,7 +127,9 @@ def test_an_outage_is_not_over_and_further_attempts_belong_to_it() -> None:
 def test_what_a_person_has_confirmed_was_not_fenced() -> None:
     """After 70 s: the wait belongs to the incident."""
     known = [runs(("goods", "n2")), fact(0, EntryKind.LOST, node="n2"), *_attempts(1)]
-    (one,) = incidents([*known, fact(70, EntryKind.CONFIRMED, node="n2", by="manual"), *done(70.1, "start", "n1", "goods")])
+    (one,) = incidents(
+        [*known, fact(70, EntryKind.CONFIRMED, node="n2", by="manual"), *done(70.1, "start", "n1", "goods")]
+    )
     assert away(one) == [("goods", 0, 71.1)] and one.ends == int(71.1 * SECOND)
     said = told(one)
     assert "a person has confirmed that n2 is off" in said and "was fenced" not in said and "IS FENCED" not in said
@@ -120,7 +138,9 @@ def test_what_a_person_has_confirmed_was_not_fenced() -> None:
 def test_the_wait_for_a_persons_word_belongs_to_the_incident() -> None:
     word = fact(69, EntryKind.WORD, node="n2", by="anna", why="now")
     lapsed = fact(69.1, EntryKind.LAPSED, node="n2", why="anna has said so")
-    (one,) = incidents([runs(("goods", "n2")), fact(0, EntryKind.LOST, node="n2"), word, lapsed, *done(69.2, "start", "n1", "goods")])
+    (one,) = incidents(
+        [runs(("goods", "n2")), fact(0, EntryKind.LOST, node="n2"), word, lapsed, *done(69.2, "start", "n1", "goods")]
+    )
     assert away(one) == [("goods", 0, 70.2)] and "anna allowed the takeover of n2" in told(one)
 
 
@@ -133,14 +153,15 @@ def test_without_a_time_the_outage_comes_before_what_is_newer_and_over() -> None
 
 
 def test_a_service_that_nobody_can_start_is_down_until_somebody_can() -> None:
-    failed = [dies(0, "n1"), *done(0, "stop", "n1"), fact(2, EntryKind.FAILED, node="n2", resource="web", operation="start", key="s")]
+    failed = [
+        dies(0, "n1"),
+        *done(0, "stop", "n1"),
+        fact(2, EntryKind.FAILED, node="n2", resource="web", operation="start", key="s"),
+    ]
     (one,) = incidents([runs(("web", "n1")), *failed])
     assert one.ends is None
     (one,) = incidents([runs(("web", "n1")), *failed, typed(500, "crm configure edit"), *done(501, "start", "n1")])
     assert away(one) == [("web", 0, 502)] and "root@n1 typed: crm configure edit" in told(one)
-
-
-# ---- what belongs together ----------------------------------------------------------------------------------------------
 
 
 def test_what_agents_write_keeps_no_incident_open_and_is_not_told() -> None:
@@ -159,15 +180,24 @@ def test_what_agents_write_keeps_no_incident_open_and_is_not_told() -> None:
 def test_an_attribute_that_moved_a_service_is_its_cause() -> None:
     written = fact(0, EntryKind.ATTRIBUTE, operation="pingd", node="n1", why="pingd is 0")
     (one,) = incidents([runs(("web", "n1")), written, *done(1, "stop", "n1"), *done(2, "start", "n2")])
-    assert one.cause is IncidentCause.ATTRIBUTE and "In short: attribute pingd is 0 on n1, then web runs on n2" in told(one)
+    assert one.cause is IncidentCause.ATTRIBUTE and "In short: attribute pingd is 0 on n1, then web runs on n2" in told(
+        one
+    )
 
 
 def test_a_service_that_runs_on_two_nodes_is_told_so() -> None:
-    found = [fact(at, EntryKind.SEEN, node=node, resource="svc", operation="monitor", rc=0) for at, node in ((0, "n1"), (0.1, "n2"))]
+    found = [
+        fact(at, EntryKind.SEEN, node=node, resource="svc", operation="monitor", rc=0)
+        for at, node in ((0, "n1"), (0.1, "n2"))
+    ]
     known = runs(wanted=("svc",))
     stops = [*done(1, "stop", "n1", "svc"), *done(1, "stop", "n2", "svc")]
     (one,) = incidents([known, *found, *stops, *done(3, "start", "n1", "svc")])
-    assert one.cause is IncidentCause.TWICE and "svc WAS FOUND RUNNING on n1 and n2 at once" in told(one) and "FAILED" not in told(one)
+    assert (
+        one.cause is IncidentCause.TWICE
+        and "svc WAS FOUND RUNNING on n1 and n2 at once" in told(one)
+        and "FAILED" not in told(one)
+    )
     assert told(one).endswith("In short: svc was found running on n1 and n2 at once, then svc runs on n1")
 
 
@@ -177,19 +207,26 @@ def test_in_short_has_something_behind_it() -> None:
         fact(85, EntryKind.LAPSED, node="n1", is_alive=True, why="x"),
         fact(85.1, EntryKind.LAPSED, node="n1", why="stonith-disabled"),
     ]
-    (one,) = incidents([runs(("d", "n1")), fact(0, EntryKind.LOST, node="n1", is_alive=True), *lapsed, *done(86, "start", "n2", "d")])
+    (one,) = incidents(
+        [runs(("d", "n1")), fact(0, EntryKind.LOST, node="n1", is_alive=True), *lapsed, *done(86, "start", "n2", "d")]
+    )
     assert told(one).endswith("In short: n1 was lost, then d runs on n2") and one.begins == 0
 
 
 def test_a_node_that_was_off_names_those_that_know_more() -> None:
     off = fact(21, EntryKind.UNRECORDED, node="n2", took=20 * SECOND, by="n1, n3", well_at=SECOND)
     (one,) = incidents([runs(("web", "n2")), off, runs(("web", "n1"))])
-    assert "n2 has booted. It has no record of the last 20.0 s. To see what happened, run this command on n1, n3" in told(one)
+    assert (
+        "n2 has booted. It has no record of the last 20.0 s. To see what happened, run this command on n1, n3"
+        in told(one)
+    )
     assert one.begins == SECOND and "while n2 was off" in told(one) and "over" not in told(one)
 
 
 def test_a_move_that_a_person_wanted_names_the_command() -> None:
-    (one,) = incidents([runs(("web", "n1")), typed(0, "crm resource move web n2"), *done(1, "stop", "n1"), *done(2, "start", "n2")])
+    (one,) = incidents(
+        [runs(("web", "n1")), typed(0, "crm resource move web n2"), *done(1, "stop", "n1"), *done(2, "start", "n2")]
+    )
     assert one.first.kind is EntryKind.COMMAND and away(one) == [("web", 1, 3)]
 
 
@@ -215,7 +252,11 @@ def test_what_comes_after_a_quiet_time_has_a_cause_of_its_own() -> None:
 
 
 def test_a_node_that_is_lost_soon_after_a_change_is_an_incident_of_its_own() -> None:
-    change = [typed(0, "crm configure group site web"), *done(0.2, "stop", "n2", took_s=0.1), *done(0.4, "start", "n2", took_s=0.1)]
+    change = [
+        typed(0, "crm configure group site web"),
+        *done(0.2, "stop", "n2", took_s=0.1),
+        *done(0.4, "start", "n2", took_s=0.1),
+    ]
     fencing = fact(8.6, EntryKind.FENCING, node="n2", key="f", by="n1", why="it is lost", delay=7 * SECOND)
     silence = [fact(8, EntryKind.UNHEARD, node="n2", why="net0"), fact(8.5, EntryKind.LOST, node="n2")]
     loss = [*silence, fencing, fact(16, EntryKind.FENCED, node="n2", key="f")]
@@ -240,7 +281,9 @@ def test_a_service_that_fails_by_itself_is_a_first_cause() -> None:
 
 
 def test_a_long_command_is_cut() -> None:
-    (one,) = incidents([runs(("web", "n1")), typed(0, "cibadmin " + "x" * 1000), *done(1, "stop", "n1"), *done(2, "start", "n2")])
+    (one,) = incidents(
+        [runs(("web", "n1")), typed(0, "cibadmin " + "x" * 1000), *done(1, "stop", "n1"), *done(2, "start", "n2")]
+    )
     assert max(map(len, lines(one, "n1"))) < 300
 
 
@@ -256,7 +299,12 @@ def test_an_expired_promise_and_a_self_fence_are_named() -> None:
         (one,) = incidents([runs(("web", "n2")), fact(0, EntryKind.LOST, node="n2"), settled, *done(9, "start", "n1")])
         return told(one)
 
-    for settled in (fact(8, EntryKind.LAPSED, node="n2", why="lapse"), fact(8, EntryKind.FENCED, node="n2", by="(lapse)")):
-        assert "THE PROMISE OF n2 HAS EXPIRED" in account(settled) and "the promise of n2 to self-fence expired" in account(settled)
+    for settled in (
+        fact(8, EntryKind.LAPSED, node="n2", why="lapse"),
+        fact(8, EntryKind.FENCED, node="n2", by="(lapse)"),
+    ):
+        assert "THE PROMISE OF n2 HAS EXPIRED" in account(
+            settled
+        ) and "the promise of n2 to self-fence expired" in account(settled)
     assert "n2 HAS SELF-FENCED" in account(fact(8, EntryKind.FENCED, node="n2", by="watchdog"))
     assert "without proof" in account(fact(8, EntryKind.LAPSED, node="n2", why="stonith-disabled"))

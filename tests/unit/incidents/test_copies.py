@@ -29,22 +29,38 @@ def after() -> State:
 
 def probe(resource: str = "app", rc: int = 0, key: str = "1:1:7:u") -> entries.ActionResult:
     return entries.ActionResult(
-        key=key, node="n2", executor="n2", resource=resource, agent_class="ocf", provider="p", agent="a", operation="monitor",
-        interval_ms=0, rc=rc, status=0, call_id=7, reason="",
-    )  # fmt: skip
+        key=key,
+        node="n2",
+        executor="n2",
+        resource=resource,
+        agent_class="ocf",
+        provider="p",
+        agent="a",
+        operation="monitor",
+        interval_ms=0,
+        rc=rc,
+        status=0,
+        call_id=7,
+        reason="",
+    )
 
 
-@pytest.mark.parametrize(("here", "found", "is_told"), [
-    (up("app"), probe(), True),
-    (history("app", ran("app", "start"), ran("app", "monitor", interval_ms=9000, at=AT + 1)), probe(rc=8), True),
-    (history("app", ran("app", "start"), ran("app", "stop", at=AT + 1)), probe(), False),
-    (history("app", ran("app", "monitor", 193, status=-1)), probe(), False),
-    (up("app"), probe(rc=7), False),
-    (up("app"), probe(key="1:1:0:u"), False),
-    (up("ping"), probe("ping"), False),
-    ("", probe(), False),
-])  # fmt: skip
-def test_a_probe_shows_it_when_the_service_answers_elsewhere(here: str, found: entries.ActionResult, is_told: bool) -> None:
+@pytest.mark.parametrize(
+    ("here", "found", "is_told"),
+    [
+        (up("app"), probe(), True),
+        (history("app", ran("app", "start"), ran("app", "monitor", interval_ms=9000, at=AT + 1)), probe(rc=8), True),
+        (history("app", ran("app", "start"), ran("app", "stop", at=AT + 1)), probe(), False),
+        (history("app", ran("app", "monitor", 193, status=-1)), probe(), False),
+        (up("app"), probe(rc=7), False),
+        (up("app"), probe(key="1:1:0:u"), False),
+        (up("ping"), probe("ping"), False),
+        ("", probe(), False),
+    ],
+)
+def test_a_probe_shows_it_when_the_service_answers_elsewhere(
+    here: str, found: entries.ActionResult, is_told: bool
+) -> None:
     cib = cluster(here, resources=APP + PING + POWER).cib
     assert (found_twice(cib, found, ("n1", "n2"), AT) is not None) is is_told
     assert found_twice(cib, found, ("n2",), AT) is None, "n1 is lost"
@@ -59,7 +75,9 @@ def test_the_dc_writes_it_down_until_somebody_cleans_up() -> None:
     assert (found.resource, found.nodes, found.holders) == ("app", ("n1", "n2"), ("n1", "n2"))
     for cleared in (
         entries.HistoryCleared(request="r1", node=None, resource="other"),
-        entries.HistoryCleared(request="r2", node=None, resource=None, fences=True),  # stonith_admin --history --cleanup
+        entries.HistoryCleared(
+            request="r2", node=None, resource=None, fences=True
+        ),  # stonith_admin --history --cleanup
         entries.HistoryCleared(request="", node=None, resource="app", failures_only=True),
         forgotten(probe()),
     ):
@@ -73,7 +91,10 @@ def test_it_outlives_the_restart_of_one_node() -> None:
     """A node loses its transient attributes then. What an earlier version wrote on one node alone counts too."""
     one = cluster("", "", resources=APP, attributes=ENDED)
     both = cluster("", "", resources=APP, attributes={1: {"#found-twice-app": f"{AT + 9} n1 n2"}, **ENDED})
-    assert [(each.at, each.holders) for state in (one, both) for each in copies(state.cib.root)] == [(AT, ("n2",)), (AT + 9, ("n1", "n2"))]
+    assert [(each.at, each.holders) for state in (one, both) for each in copies(state.cib.root)] == [
+        (AT, ("n2",)),
+        (AT + 9, ("n1", "n2")),
+    ]
 
 
 def test_the_doctor_asks_for_a_look_at_the_data() -> None:

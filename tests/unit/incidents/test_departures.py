@@ -33,7 +33,9 @@ def test_only_a_command_is_a_person(fields: dict[str, object], how: str) -> None
 def test_only_the_unfinished_actions_of_the_node_are_named() -> None:
     leaves = facts_of(12 * SECOND, ShutdownAsked(node="n1", at=12, signal=AGENT))
     running = runs(("web", "n1"), ("data", "n1"), ("db", "n2"))
-    lines = account(running, *done(9, "stop", "n1"), begun(11, "stop", "n1", "data"), begun(11, "stop", "n2", "db"), *leaves)
+    lines = account(
+        running, *done(9, "stop", "n1"), begun(11, "stop", "n1", "data"), begun(11, "stop", "n2", "db"), *leaves
+    )
     assert any(line.endswith("(PID 812), during the stop of data") for line in lines[:-1])
     assert "n1 was stopped by a signal, SIGTERM from Filesystem (PID 812), during the stop of data" in lines[-1]
 

@@ -9,7 +9,9 @@ from quorate.tools.history.incidents.entries import EntryKind, Fact, facts_of
 
 
 def change(xml: bytes, command: str) -> list[Fact]:
-    message = entries.Change(request="r", origin="n1", client="c", user="root", kind="modify", section="nodes", xml=xml, command=command)
+    message = entries.Change(
+        request="r", origin="n1", client="c", user="root", kind="modify", section="nodes", xml=xml, command=command
+    )
     return list(facts_of(0, message, {"1": "n1"}))
 
 
@@ -42,9 +44,21 @@ def test_an_order_is_told_with_who_gave_it(xml: bytes) -> None:
 
 def result(rc: int, target: int, interval_ms: int = 0, operation: str = "monitor") -> list[Fact]:
     message = entries.ActionResult(
-        key=f"1:1:{target}:u", node="n1", executor="n1", resource="svc", agent_class="ocf", provider="x", agent="y", operation=operation,
-        interval_ms=interval_ms, rc=rc, status=0, call_id=1, reason="", execution_ms=100,
-    )  # fmt: skip
+        key=f"1:1:{target}:u",
+        node="n1",
+        executor="n1",
+        resource="svc",
+        agent_class="ocf",
+        provider="x",
+        agent="y",
+        operation=operation,
+        interval_ms=interval_ms,
+        rc=rc,
+        status=0,
+        call_id=1,
+        reason="",
+        execution_ms=100,
+    )
     return list(facts_of(60_000_000_000, message))
 
 
@@ -73,11 +87,18 @@ def test_a_monitor_that_fails_knows_when_it_had_the_last_answer() -> None:
 
 @pytest.mark.parametrize(
     ("by_hand", "confirmed", "kind"),
-    [(True, True, EntryKind.CONFIRMED), (False, True, EntryKind.FENCED), (False, False, EntryKind.NOT_FENCED)]
+    [(True, True, EntryKind.CONFIRMED), (False, True, EntryKind.FENCED), (False, False, EntryKind.NOT_FENCED)],
 )
 def test_a_persons_word_is_no_fencing(by_hand: bool, confirmed: bool, kind: EntryKind) -> None:
     message = entries.FenceResult(
-        id="f", target="n2", boot_id="b", action="reboot", executor="n1", device="power", confirmed=confirmed, by_hand=by_hand
+        id="f",
+        target="n2",
+        boot_id="b",
+        action="reboot",
+        executor="n1",
+        device="power",
+        confirmed=confirmed,
+        by_hand=by_hand,
     )
     (found,) = facts_of(0, message)
     assert found.kind is kind

@@ -17,10 +17,21 @@ from .told import done, runs
 def failed(at_s: int, age_s: int | None, *, node: str = "n1", resource: str = "web", **fields: object) -> Fact:
     event = {"kind": "process", "name": "nginx", "is_confirmed": True, **fields}
     result = entries.ActionResult(
-        key="1:1:0:u", node=node, executor=node, resource=resource, agent_class="ocf", provider="heartbeat", agent="nginx",
-        operation="monitor", interval_ms=60_000, rc=7, status=0, call_id=3, reason="",
+        key="1:1:0:u",
+        node=node,
+        executor=node,
+        resource=resource,
+        agent_class="ocf",
+        provider="heartbeat",
+        agent="nginx",
+        operation="monitor",
+        interval_ms=60_000,
+        rc=7,
+        status=0,
+        call_id=3,
+        reason="",
         event=msgspec.UNSET if age_s is None else entries.ServiceEvent(age_ms=age_s * 1000, **event),
-    )  # fmt: skip
+    )
     (fact,) = facts_of(at_s * SECOND, result)
     return fact
 
@@ -46,8 +57,14 @@ def restarted(failure: Fact) -> list[str]:
 )
 def test_the_event_is_the_first_line_and_the_beginning_of_the_outage(kind: str, name: str, line: str) -> None:
     lines = restarted(failed(115, 15, kind=kind, name=name))
-    assert "over after 17.0 s" in lines[0] and lines[2].endswith(f"+0.0 s  {line}") and "+15.0 s  monitor of web on n1 FAILED" in lines[3]
-    assert lines[-3:-1] == ["Not served: web for 17.0 s", ""] and lines[-1].startswith(f"In short: {line}, then monitor")
+    assert (
+        "over after 17.0 s" in lines[0]
+        and lines[2].endswith(f"+0.0 s  {line}")
+        and "+15.0 s  monitor of web on n1 FAILED" in lines[3]
+    )
+    assert lines[-3:-1] == ["Not served: web for 17.0 s", ""] and lines[-1].startswith(
+        f"In short: {line}, then monitor"
+    )
 
 
 def test_without_an_event_there_are_two_times() -> None:
@@ -64,10 +81,15 @@ def test_an_unconfirmed_event_is_only_the_earliest_beginning() -> None:
 def test_events_stand_in_their_own_order_and_not_in_that_of_the_results() -> None:
     lines = account(runs(("web", "n1"), ("db", "n1")), failed(105, 0, resource="db"), failed(115, 15))
     assert [line.partition(" s  ")[2][:16] for line in lines[2:6]] == [
-        "a process of web", "a process of db ", "monitor of db on", "monitor of web o",
-    ]  # fmt: skip
+        "a process of web",
+        "a process of db ",
+        "monitor of db on",
+        "monitor of web o",
+    ]
 
 
 def test_a_clone_is_down_from_the_event_of_its_last_instance() -> None:
     running = runs(("web", "n1"), ("web", "n2"), clones=("web",))
-    assert "Not served: web for 12.0 s" in account(running, failed(105, 0, node="n2"), failed(115, 15), *done(116, "start", "n1"))
+    assert "Not served: web for 12.0 s" in account(
+        running, failed(105, 0, node="n2"), failed(115, 15), *done(116, "start", "n1")
+    )

@@ -13,21 +13,37 @@ def fact(at_s: float, kind: EntryKind, **fields: Any) -> Fact:
 
 
 def begun(at_s: float, operation: str, node: str, resource: str = "web") -> Fact:
-    return fact(at_s, EntryKind.BEGUN, operation=operation, node=node, resource=resource, key=f"{operation}-{node}-{at_s}")
+    return fact(
+        at_s, EntryKind.BEGUN, operation=operation, node=node, resource=resource, key=f"{operation}-{node}-{at_s}"
+    )
 
 
 def done(at_s: float, operation: str, node: str, resource: str = "web", took_s: float = 1) -> list[Fact]:
     """Begun at that time, and done."""
     first = begun(at_s, operation, node, resource)
     took = int(took_s * SECOND)
-    return [first, fact(at_s + took_s, EntryKind.DONE, operation=operation, node=node, resource=resource, key=first.key, took=took)]
+    return [
+        first,
+        fact(
+            at_s + took_s, EntryKind.DONE, operation=operation, node=node, resource=resource, key=first.key, took=took
+        ),
+    ]
 
 
 def dies(at_s: float, node: str, resource: str = "web", interval_s: int = 10) -> Fact:
     """Its monitor notices it."""
     interval = interval_s * SECOND
-    return fact(at_s, EntryKind.FAILED, operation="monitor", node=node, resource=resource, interval=interval, rc=7, why="not running",
-                well_at=int(at_s * SECOND) - interval)  # fmt: skip
+    return fact(
+        at_s,
+        EntryKind.FAILED,
+        operation="monitor",
+        node=node,
+        resource=resource,
+        interval=interval,
+        rc=7,
+        why="not running",
+        well_at=int(at_s * SECOND) - interval,
+    )
 
 
 def typed(at_s: float, command: str) -> Fact:

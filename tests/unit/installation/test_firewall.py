@@ -16,7 +16,10 @@ from quorate.third_party.witness import config as witness
 
 FILES = Path(__file__).parents[3] / "packages/firewall"
 PORTS = {
-    "quorate": {f"{next(key.default for key in OPTIONS if (key.table, key.name) == ('links', 'port'))}/udp", f"{enrolment.PORT}/tcp"},
+    "quorate": {
+        f"{next(key.default for key in OPTIONS if (key.table, key.name) == ('links', 'port'))}/udp",
+        f"{enrolment.PORT}/tcp",
+    },
     "quorate-remote": {f"{remote.PORT}/tcp"},
     "quorate-console": {f"{CONSOLE_PORT}/tcp"},
     "quorate-arbiter": {f"{arbiter.PORT_DEFAULT}/tcp"},

@@ -35,7 +35,11 @@ def write(machine: Path, place: str, text: str) -> None:
 
 
 def process(machine: Path, number: int, prefix: str) -> None:
-    write(machine, f"proc/{number}/maps", f"7f00-7f01 r-xp 0 08:01 5 {prefix}/lib/python3/site-packages/msgspec/_core.so\n")
+    write(
+        machine,
+        f"proc/{number}/maps",
+        f"7f00-7f01 r-xp 0 08:01 5 {prefix}/lib/python3/site-packages/msgspec/_core.so\n",
+    )
 
 
 def run(machine: Path, script: str, *words: str, package: str = "quorate") -> subprocess.CompletedProcess[str]:
@@ -43,7 +47,9 @@ def run(machine: Path, script: str, *words: str, package: str = "quorate") -> su
     for directory in DIRECTORIES:
         text = text.replace(directory, f"{machine}{directory}")
     path = f"{machine}/bin:/usr/bin:/bin"
-    return subprocess.run(["/bin/sh", "-c", text, script, *words], env={"PATH": path}, capture_output=True, text=True, check=True)
+    return subprocess.run(
+        ["/bin/sh", "-c", text, script, *words], env={"PATH": path}, capture_output=True, text=True, check=True
+    )
 
 
 def calls(machine: Path) -> list[str]:
@@ -63,7 +69,11 @@ def test_a_removal_stops_a_node_that_was_started_by_hand(machine: Path) -> None:
     write(machine, "run/quorate/supervisor.lock", "18\n")
     process(machine, 18, f"{machine}/usr/lib/quorate")
     run(machine, "prerm", "remove")
-    assert calls(machine) == ["quorate stop --force --timeout 1800", "quorate confinement remove", "quorate setup --remove"]
+    assert calls(machine) == [
+        "quorate stop --force --timeout 1800",
+        "quorate confinement remove",
+        "quorate setup --remove",
+    ]
 
 
 def test_a_removal_leaves_the_node_of_another_installation(machine: Path) -> None:
@@ -88,7 +98,10 @@ def test_after_an_upgrade_the_running_node_changes_to_the_new_version(machine: P
     process(machine, 17, f"{machine}{prefix}" if prefix.startswith("/usr") else prefix)
     assert run(machine, "postinst", "configure", "1.0").stderr == ""
     assert ("quorate reload" in calls(machine)) is (prefix == "/usr/lib/quorate")
-    assert calls(machine)[:2] == ["quorate setup --quiet", "quorate confinement install"]  # before the new processes start
+    assert calls(machine)[:2] == [
+        "quorate setup --quiet",
+        "quorate confinement install",
+    ]  # before the new processes start
     write(machine, "usr/lib/quorate/bin/quorate", '#!/bin/sh\n[ "$1" != reload ]\n')
     told = "quorate runs on as version 1.0. To change to the new version later: quorate reload\n"
     assert run(machine, "postinst", "configure", "1.0").stderr == (told if prefix == "/usr/lib/quorate" else "")
@@ -122,8 +135,9 @@ def test_an_installation_names_what_comes_before_its_files(machine: Path) -> Non
     write(machine, "etc/systemd/system/quorate.service", "")
     notes = run(machine, "postinst", "configure", "").stderr.splitlines()
     assert [note.split()[1] for note in notes] == [
-        f"{machine}/usr/local/bin/quorate", f"{machine}/etc/systemd/system/quorate.service",
-    ]  # fmt: skip
+        f"{machine}/usr/local/bin/quorate",
+        f"{machine}/etc/systemd/system/quorate.service",
+    ]
     assert os.listdir(machine / "usr/local/bin") == ["quorate"]
 
 
@@ -134,7 +148,10 @@ def test_a_removal_leaves_the_lock_service_of_another_installation(machine: Path
     assert calls(machine) == []
     process(machine, 19, f"{machine}/usr/lib/quorate")
     run(machine, "prerm", "remove", package="quorate-arbiter")
-    assert [call for call in calls(machine) if " stop " in call] == ["systemctl stop quorate-arbiter", "systemctl stop quorate-witness"]
+    assert [call for call in calls(machine) if " stop " in call] == [
+        "systemctl stop quorate-arbiter",
+        "systemctl stop quorate-witness",
+    ]
 
 
 def test_a_purge_keeps_the_grants_of_another_installation(machine: Path) -> None:

@@ -19,12 +19,19 @@ def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """With an installation in /opt/quorate."""
     monkeypatch.setattr(command, "prefix", lambda: PREFIX)
     files = {
-        "bin/quorate": 0o755, "bin/crm_mon": 0o755, "bin/python3": 0o755, "share/man/man8/crm_mon.8": 0o644,
-        "share/bash-completion/completions/crm_mon": 0o644, "share/zsh/site-functions/_crm_mon": 0o644,
-        "share/quorate/fence/fence_serial": 0o755, "share/quorate/fence/fencing_agent.py": 0o644,
-        "share/quorate/needrestart/quorate.service": 0o755, "share/dbus-1/system.d/quorate.conf": 0o644,
-        "share/quorate/ocf/resource.d/heartbeat/makeRAID": 0o755, "share/quorate/ocf/resource.d/heartbeat/raid_set.py": 0o644,
-    }  # fmt: skip
+        "bin/quorate": 0o755,
+        "bin/crm_mon": 0o755,
+        "bin/python3": 0o755,
+        "share/man/man8/crm_mon.8": 0o644,
+        "share/bash-completion/completions/crm_mon": 0o644,
+        "share/zsh/site-functions/_crm_mon": 0o644,
+        "share/quorate/fence/fence_serial": 0o755,
+        "share/quorate/fence/fencing_agent.py": 0o644,
+        "share/quorate/needrestart/quorate.service": 0o755,
+        "share/dbus-1/system.d/quorate.conf": 0o644,
+        "share/quorate/ocf/resource.d/heartbeat/makeRAID": 0o755,
+        "share/quorate/ocf/resource.d/heartbeat/raid_set.py": 0o644,
+    }
     for name, mode in files.items():
         file = tmp_path / "opt/quorate" / name
         file.parent.mkdir(parents=True, exist_ok=True)
@@ -79,7 +86,9 @@ def test_all_is_put_in_place_once_and_taken_away(machine: Path) -> None:
     assert placed(machine) == {}
 
 
-def test_rpm_names_the_package_that_has_a_file(machine: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+def test_rpm_names_the_package_that_has_a_file(
+    machine: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
     for name in ("crm_mon", "quorate"):
         (machine / "usr/sbin").mkdir(parents=True, exist_ok=True)
         (machine / "usr/sbin" / name).touch()
@@ -91,7 +100,11 @@ def test_rpm_names_the_package_that_has_a_file(machine: Path, monkeypatch: pytes
     rpm.chmod(0o755)
     monkeypatch.setenv("PATH", f"{rpm.parent}:/usr/bin:/bin")
     done = CliRunner().invoke(command.setup, [f"--root={machine}", "--quiet"], standalone_mode=False)
-    notes = [line.partition(". They stay")[0] for line in (done.output + capsys.readouterr().err).splitlines() if "note:" in line]
+    notes = [
+        line.partition(". They stay")[0]
+        for line in (done.output + capsys.readouterr().err).splitlines()
+        if "note:" in line
+    ]
     assert sorted(notes) == ["note: another program has quorate", "note: the package pacemaker-cli has crm_mon"]
 
 
@@ -107,7 +120,9 @@ def test_a_read_only_usr_is_told_before_anything_is_changed(
 
 
 @pytest.mark.parametrize("words", [(), ("--dry-run",)], ids=["at work", "dry"])
-def test_an_image_without_the_program_is_refused(machine: Path, words: tuple[str, ...], capsys: pytest.CaptureFixture[str]) -> None:
+def test_an_image_without_the_program_is_refused(
+    machine: Path, words: tuple[str, ...], capsys: pytest.CaptureFixture[str]
+) -> None:
     image = machine / "image"
     image.mkdir()
     assert command.setup.main([f"--root={image}", *words], standalone_mode=False) == Exit.ERROR
@@ -115,10 +130,15 @@ def test_an_image_without_the_program_is_refused(machine: Path, words: tuple[str
     assert setup(image, "--remove") == "nothing to remove\n"
 
 
-@pytest.mark.parametrize(("groups", "line"), [
-    ("root:x:0:\ndialout:x:20:\n", "SupplementaryGroups=dialout\n"), ("root:x:0:\nuucp:x:14:\n", "SupplementaryGroups=uucp\n"),
-    ("root:x:0:\n", ""), (None, "SupplementaryGroups=dialout\n"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("groups", "line"),
+    [
+        ("root:x:0:\ndialout:x:20:\n", "SupplementaryGroups=dialout\n"),
+        ("root:x:0:\nuucp:x:14:\n", "SupplementaryGroups=uucp\n"),
+        ("root:x:0:\n", ""),
+        (None, "SupplementaryGroups=dialout\n"),
+    ],
+)
 def test_a_service_has_the_group_that_serial_lines_have_here(machine: Path, groups: str | None, line: str) -> None:
     """systemd starts none whose group does not exist."""
     unit = machine / "opt/quorate/lib/systemd/system/quorate-witness.service"
@@ -127,7 +147,11 @@ def test_a_service_has_the_group_that_serial_lines_have_here(machine: Path, grou
         (machine / "etc").mkdir()
         (machine / "etc/group").write_text(groups)
     setup(machine)
-    assert (machine / "etc/systemd/system/quorate-witness.service").read_text().endswith(f"[Service]\n{line}DevicePolicy=closed\n")
+    assert (
+        (machine / "etc/systemd/system/quorate-witness.service")
+        .read_text()
+        .endswith(f"[Service]\n{line}DevicePolicy=closed\n")
+    )
 
 
 def test_what_others_have_is_theirs(machine: Path) -> None:
@@ -167,7 +191,9 @@ def test_a_link_to_a_former_installation_is_replaced(machine: Path) -> None:
 
 
 @pytest.mark.parametrize(("is_debian", "directory"), [(True, "/usr/lib/pacemaker"), (False, "/usr/libexec/pacemaker")])
-def test_programs_that_tools_call_in_the_directory_of_the_daemons_are_there(machine: Path, is_debian: bool, directory: str) -> None:
+def test_programs_that_tools_call_in_the_directory_of_the_daemons_are_there(
+    machine: Path, is_debian: bool, directory: str
+) -> None:
     (machine / "opt/quorate/bin/crm_attribute").touch(0o755)
     if is_debian:
         (machine / "etc").mkdir()
@@ -178,7 +204,9 @@ def test_programs_that_tools_call_in_the_directory_of_the_daemons_are_there(mach
     found = {Path(place).name: end for place, end in placed(machine).items() if place.startswith(directory)}
     assert found == {
         "pacemaker-based": "Pacemaker's",
-        **dict.fromkeys(("pacemaker-controld", "pacemaker-fenced", "pacemaker-schedulerd"), "/opt/quorate/bin/crm_attribute"),
+        **dict.fromkeys(
+            ("pacemaker-controld", "pacemaker-fenced", "pacemaker-schedulerd"), "/opt/quorate/bin/crm_attribute"
+        ),
     }
 
 
@@ -199,7 +227,10 @@ def test_the_users_and_the_group_that_the_docs_name_are_made(machine: Path) -> N
     setup(machine)
     found = accounts(machine)
     assert {"haclient", "hacluster", "quorate-console", "quorate-answers", "quorate-store"} <= set(found)
-    assert found["hacluster"][1] == found["haclient"][0] and found["hacluster"][3:] == ["/var/lib/pacemaker", "/usr/sbin/nologin"]
+    assert found["hacluster"][1] == found["haclient"][0] and found["hacluster"][3:] == [
+        "/var/lib/pacemaker",
+        "/usr/sbin/nologin",
+    ]
     assert "made in /etc" not in setup(machine)
     setup(machine, "--remove")
     assert accounts(machine) == found

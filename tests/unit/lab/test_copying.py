@@ -42,12 +42,18 @@ def test_a_copy_keeps_its_owner_and_loses_its_privileges(source: Path, tmp_path:
     copy = tmp_path / "copy/service/file"
     assert names(tmp_path / "copy") == ["service", "service/file", "service/link"]
     assert {(path.lstat().st_uid, path.lstat().st_gid) for path in (tmp_path / "copy").rglob("*")} == {(USER, USER)}
-    assert (stat.S_IMODE(copy.stat().st_mode), copy.read_text(), os.readlink(copy.with_name("link"))) == (0o755, "text", "file")
+    assert (stat.S_IMODE(copy.stat().st_mode), copy.read_text(), os.readlink(copy.with_name("link"))) == (
+        0o755,
+        "text",
+        "file",
+    )
     assert "security.capability" not in os.listxattr(copy)
 
 
 @pytest.mark.parametrize("name", ["service", "service/file"])
-def test_an_entry_that_becomes_a_link_is_not_followed(source: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str) -> None:
+def test_an_entry_that_becomes_a_link_is_not_followed(
+    source: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str
+) -> None:
     (tmp_path / "private/service").mkdir(parents=True)
     (tmp_path / "private/service/file").write_text("secret")
     inode, fstat = (source / name).stat().st_ino, os.fstat
@@ -64,14 +70,18 @@ def test_an_entry_that_becomes_a_link_is_not_followed(source: Path, tmp_path: Pa
     assert (source / name).is_symlink() and (tmp_path / "copy/service/file").read_text() == "text"
 
 
-def test_settings_are_copied_while_a_package_is_being_installed(source: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_settings_are_copied_while_a_package_is_being_installed(
+    source: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     listdir = os.listdir
     monkeypatch.setattr(os, "listdir", lambda path: [*listdir(path), "gone.dpkg-new"])
     copy_settings(str(source), str(tmp_path / "copy"))
     assert names(tmp_path / "copy") == ["service", "service/file"]
 
 
-def test_a_file_that_cannot_be_copied_is_reported(source: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_file_that_cannot_be_copied_is_reported(
+    source: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     def fail(*files: object) -> None:
         raise OSError(errno.ENOSPC, "full")
 

@@ -37,7 +37,10 @@ def test_a_page_without_steps() -> None:
 
 
 def test_the_longest_gap_of_a_client() -> None:
-    lines = [ANSWER.format(at=at, number=number) for at, number in (("10.00", 65535), ("10.01", 0), ("12.51", 251), ("12.52", 252))]
+    lines = [
+        ANSWER.format(at=at, number=number)
+        for at, number in (("10.00", 65535), ("10.01", 0), ("12.51", 251), ("12.52", 252))
+    ]
     error = "[11.00] From 10.77.0.254 icmp_seq=100 Destination Host Unreachable"
     told = "\n".join([*lines[:2], error, *lines[2:], f"{lines[3]} (DUP!)"])
     assert longest(told) == Gap(seconds=pytest.approx(2.5), unanswered=250, doubled=1)

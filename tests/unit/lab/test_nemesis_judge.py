@@ -17,7 +17,9 @@ def ns(seconds: float) -> int:
 
 
 def writes_of(*spans: Span) -> list[Write]:
-    writes = [Write(node, ns(began), at) for node, began, ended in spans for at in range(ns(began), ns(ended) + 1, ns(0.05))]
+    writes = [
+        Write(node, ns(began), at) for node, began, ended in spans for at in range(ns(began), ns(ended) + 1, ns(0.05))
+    ]
     return sorted(writes, key=lambda write: write.at)
 
 
@@ -31,7 +33,9 @@ def broken_rules(
 ) -> list[Rule]:
     """Judge an episode. Without `served`, the client gets an answer at each write."""
     answers = [Answer(write.node, write.at) for write in (writes if served is None else served)]
-    evidence = Evidence(began=0, repaired=ns(REPAIRED), ended=ns(ENDED), writes=writes, answers=answers, shots=shots, pauses=pauses)
+    evidence = Evidence(
+        began=0, repaired=ns(REPAIRED), ended=ns(ENDED), writes=writes, answers=answers, shots=shots, pauses=pauses
+    )
     return [violation.rule for violation in judge(evidence, promise)]
 
 
@@ -78,7 +82,9 @@ def test_a_pause_excuses_nothing_else(until: float, pause: Pause) -> None:
     assert broken_rules(woken(20, until), pauses=[pause]) == [Rule.TWO_WRITERS]
 
 
-@pytest.mark.parametrize(("by", "rule"), [("n2", Rule.WRONG_NODE_FENCED), ("watchdog", Rule.INTERRUPTED), ("n1", Rule.INTERRUPTED)])
+@pytest.mark.parametrize(
+    ("by", "rule"), [("n2", Rule.WRONG_NODE_FENCED), ("watchdog", Rule.INTERRUPTED), ("n1", Rule.INTERRUPTED)]
+)
 def test_a_spared_node_must_not_be_shot(by: str, rule: Rule) -> None:
     writes, shots = writes_of(("n1", 0, 5), ("n2", 6, ENDED)), [Shot("n1", ns(5), by)]
     assert broken_rules(writes, Promise(spared="n1"), shots=shots) == [rule]
@@ -112,7 +118,9 @@ def test_a_service_that_stops_again_after_the_repair_has_not_recovered() -> None
     assert broken_rules(writes_of(("n1", 0, 5), ("n2", REPAIRED + 1, REPAIRED + 5))) == [Rule.NOT_RECOVERED]
 
 
-@pytest.mark.parametrize(("second", "rules"), [(Shot("n1", ns(30), "n2"), [Rule.FENCING_LOOP]), (Shot("n2", ns(30), "n1"), [])])
+@pytest.mark.parametrize(
+    ("second", "rules"), [(Shot("n1", ns(30), "n2"), [Rule.FENCING_LOOP]), (Shot("n2", ns(30), "n1"), [])]
+)
 def test_the_loser_must_not_fence_the_winner(second: Shot, rules: list[Rule]) -> None:
     shots = [Shot("n2", ns(5), "n1"), second]
     assert broken_rules(writes_of(("n1", 0, 30), ("n2", 31, ENDED)), Promise(has_one_loser=True), shots=shots) == rules

@@ -31,7 +31,9 @@ def user(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
         (tmp_path / name).chmod(0o755)
     for name in ("subuid", "subgid"):
         (tmp_path / name).write_text(f"{os.getuid()}:100000:65536\n")
-    monkeypatch.setattr(own_root, "RANGES", {str(tmp_path / Path(file).name): option for file, option in own_root.RANGES.items()})
+    monkeypatch.setattr(
+        own_root, "RANGES", {str(tmp_path / Path(file).name): option for file, option in own_root.RANGES.items()}
+    )
     monkeypatch.setenv("PATH", str(tmp_path))
     monkeypatch.setattr(os, "geteuid", lambda: 1000)
     monkeypatch.setattr(os, "execvp", run)

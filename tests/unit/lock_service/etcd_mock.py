@@ -67,7 +67,9 @@ class EtcdMock(http.server.ThreadingHTTPServer):
         first, end = (base64.b64decode(body.get(name, "")) for name in ("key", "range_end"))
         keys = {base64.b64decode(key): key for key in self.rows}
         chosen = [name for key, name in keys.items() if (first <= key < end if end else key == first)]
-        return {"kvs": [{"key": key, "value": self.rows[key][0], "mod_revision": str(self.rows[key][1])} for key in chosen]}
+        return {
+            "kvs": [{"key": key, "value": self.rows[key][0], "mod_revision": str(self.rows[key][1])} for key in chosen]
+        }
 
     def _holds(self, compare: dict[str, Any]) -> bool:
         value, revision = self.rows.get(compare["key"], ("", 0))

@@ -143,9 +143,6 @@ def test_a_new_store_grants_nothing_until_the_longest_lease_may_have_run_out():
     assert [batch.is_settled for batch in store.batches] == [True, False]
 
 
-# ---- the file --------------------------------------------------------------------------------------------------------------
-
-
 def test_what_was_written_is_read_again(tmp_path: Path):
     lock = Lock(name="web", owner="n1", token=77, lease_ms=8_000, epoch=3, lineage=2)
     store = SqliteStore(tmp_path, is_first=True)

@@ -36,8 +36,14 @@ def test_what_is_written_is_read_again_without_what_was_released(etcd: EtcdMock)
     store = EtcdStore(Etcd(endpoints=(etcd.url,)))
     store.load()
     grant(store, 5)
-    store.write(Batch(locks=(Lock(name="db", owner="", token=6, lease_ms=0, epoch=1, lineage=1),), plain_locks=(), last_token=6,
-                      is_settled=False))  # fmt: skip
+    store.write(
+        Batch(
+            locks=(Lock(name="db", owner="", token=6, lease_ms=0, epoch=1, lineage=1),),
+            plain_locks=(),
+            last_token=6,
+            is_settled=False,
+        )
+    )
     store.close()
     again = EtcdStore(Etcd(endpoints=(etcd.url,)))
     assert [(lock.name, lock.token) for lock in again.load().locks] == [("web", 5)]

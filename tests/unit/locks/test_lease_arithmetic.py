@@ -84,9 +84,13 @@ def test_the_agent_reckons_alike(agent: ModuleType, monkeypatch: pytest.MonkeyPa
         (3_000, 8_000, 20_000), (500, 1_000), (500, 2_000), (0, 1_000, 5_000), (0, 1_500), (0, 10_000)
     ):
         fields = {
-            "lease_ms": lease, "interval_ms": interval, "timeout_ms": timeout, "stop_ms": stop, "notice_ms": notice,
+            "lease_ms": lease,
+            "interval_ms": interval,
+            "timeout_ms": timeout,
+            "stop_ms": stop,
+            "notice_ms": notice,
             "drift_ppm": drift,
-        }  # fmt: skip
+        }
         for name, value in fields.items():
             monkeypatch.setenv(f"OCF_RESKEY_{name}", str(value))
         made = plan(**fields)

@@ -161,7 +161,9 @@ def test_there_is_room_for_so_many_locks_and_looking_takes_none():
     locks = table(locks_max=1)
     assert locks.handle(LockRequest(lock="other", operation=LOOK, owner="n1"), 0).outcome is LockOutcome.FREE
     assert locks.handle(ask(ACQUIRE), 0).outcome is LockOutcome.GRANTED
-    assert locks.handle(LockRequest(lock="other", operation=ACQUIRE, owner="n1", ttl_ms=1), 0).outcome is LockOutcome.FULL
+    assert (
+        locks.handle(LockRequest(lock="other", operation=ACQUIRE, owner="n1", ttl_ms=1), 0).outcome is LockOutcome.FULL
+    )
     assert locks.handle(LockRequest(lock="other", operation=LOOK, owner="n1"), 0).outcome is LockOutcome.FREE
     assert len(locks) == 1
     assert locks.out(0) == 1
@@ -180,6 +182,9 @@ def test_a_free_lock_makes_room_unless_its_record_may_still_refuse_somebody():
     assert locks.handle(ask(ACQUIRE), 8_000 * MS).lock.token == 101
     changed = locks.take_changes()
     assert sorted(lock.name for lock in changed) == ["free", "web"]
-    assert locks.handle(LockRequest(lock="db", operation=ACQUIRE, owner="n1", ttl_ms=1), 8_000 * MS).outcome is LockOutcome.FULL
+    assert (
+        locks.handle(LockRequest(lock="db", operation=ACQUIRE, owner="n1", ttl_ms=1), 8_000 * MS).outcome
+        is LockOutcome.FULL
+    )
     locks.undo(changed)  # it did not get to the disk
     assert (locks.lock("free"), locks.lock("web").owner, len(locks)) == (stored[2], "", 3)

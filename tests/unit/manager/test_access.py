@@ -60,7 +60,10 @@ def test_nobody_nests_the_configuration_until_it_cannot_be_read(node: ManagerRig
     for step in range(15):
         names = [f"r{step}-{number}" for number in range(20)]
         begin, end = ("", "") if step else ('<cluster_property_set id="n">', "</cluster_property_set>")
-        rules = "".join(f'<rule id="{name}">' for name in names) + f'<expression id="x{step}" attribute="a" operation="defined"/>'
+        rules = (
+            "".join(f'<rule id="{name}">' for name in names)
+            + f'<expression id="x{step}" attribute="a" operation="defined"/>'
+        )
         xml = begin + rules + "</rule>" * len(names) + end
         request = protocol.CibChange(serial=1, request=f"n{step}", kind="create", xpath=parent, xml=xml.encode())
         codes.append(ask(node, request, "operators").rc)
@@ -98,7 +101,9 @@ def test_root_that_asks_for_a_user_gets_what_that_user_may(node: ManagerRig) -> 
 
 def test_attributes_are_filtered_as_the_cib_is(node: ManagerRig) -> None:
     def value(name: str, *groups: str, where: str | None = None) -> list[str]:
-        return [each.value for each in ask(node, protocol.AttributeQuery(serial=1, name=name, node=where), *groups).values]
+        return [
+            each.value for each in ask(node, protocol.AttributeQuery(serial=1, name=name, node=where), *groups).values
+        ]
 
     assert value("colour", "operators") == value("colour", "operators", where="") == ["red"]
     assert value("colour", "users") == [] == value("colour", "trainees")
@@ -122,14 +127,23 @@ def test_a_change_that_only_says_status_needs_quorum_too() -> None:
     node = ManagerRig("n1", "n2", "n3")
     node.form()
     before = node.manager.state.cib.config_digest()
-    pairs = b'<cluster_property_set id="z"><nvpair id="zz" name="stop-all-resources" value="true"/></cluster_property_set>'
+    pairs = (
+        b'<cluster_property_set id="z"><nvpair id="zz" name="stop-all-resources" value="true"/></cluster_property_set>'
+    )
     made = f'<change operation="create" path="/cib/configuration/crm_config" position="0">{pairs.decode()}</change>'
-    for number, (kind, more) in enumerate((("create", {"xpath": "//crm_config", "xml": pairs}), ("upgrade", {}),
-                                           ("patch", {"xml": f'<diff format="2">{made}</diff>'.encode()}))):  # fmt: skip
+    for number, (kind, more) in enumerate(
+        (
+            ("create", {"xpath": "//crm_config", "xml": pairs}),
+            ("upgrade", {}),
+            ("patch", {"xml": f'<diff format="2">{made}</diff>'.encode()}),
+        )
+    ):
         asked = protocol.CibChange(serial=1, request=f"s{number}", kind=kind, section="status", **more)  # type: ignore[arg-type]
         assert node.ask(asked).rc == 106
     assert node.manager.state.cib.config_digest() == before
-    state = protocol.CibChange(serial=1, request="s", kind="modify", section="status", xml=b'<node_state id="1" uname="n1"/>')
+    state = protocol.CibChange(
+        serial=1, request="s", kind="modify", section="status", xml=b'<node_state id="1" uname="n1"/>'
+    )
     assert node.ask(state).rc == 0
 
 
@@ -188,9 +202,11 @@ def answers(node: ManagerRig) -> list[tuple[int, object]]:
     """To requests that need the cluster."""
     found = []
     for request in (
-        protocol.FenceAsked(serial=1, request="f", target="n1", action="off"), protocol.Shutdown(serial=1, request="s"),
-        protocol.ClearHistory(serial=1, request="c"), protocol.AttributeSet(serial=1, request="a", name="colour", value="red"),
-    ):  # fmt: skip
+        protocol.FenceAsked(serial=1, request="f", target="n1", action="off"),
+        protocol.Shutdown(serial=1, request="s"),
+        protocol.ClearHistory(serial=1, request="c"),
+        protocol.AttributeSet(serial=1, request="a", name="colour", value="red"),
+    ):
         node.answers = []
         node.give(ev.Asked(client=1, uid=1000, user="ann", request=request))
         found += [(answer.rc, answer.said) for answer in node.answers[-1:]]
@@ -209,7 +225,10 @@ def test_a_large_document_of_a_restricted_user_does_not_hold_up_the_manager(node
     refused = ask(node, many(2100), "operators")
     assert (refused.rc, refused.said.code) == (65, "refusals.too-many-elements")
     hidden = b'<?xml version="1.0" encoding="UTF-7"?>' + (many(2100).xml or b"").replace(b"<", b"+ADw-")
-    assert ask(node, msgspec.structs.replace(many(2100), request="u", xml=hidden), "operators").said.code == "refusals.too-many-elements"
+    assert (
+        ask(node, msgspec.structs.replace(many(2100), request="u", xml=hidden), "operators").said.code
+        == "refusals.too-many-elements"
+    )
     assert node.ask(many(2101)).rc == 0
     whole = node.manager.state.cib.serialize()
     asked = protocol.CibChange(serial=1, request="w", kind="replace", xml=whole)
@@ -239,7 +258,9 @@ def test_attributes_cannot_come_in_small_groups_either(node: ManagerRig) -> None
     assert refused.rc == 65 and "has more than 200 attributes" in refused.message
     named = "".join(f'<change-attr name="a{number}" operation="set" value="1"/>' for number in range(500))
     place = "/cib/configuration/crm_config/cluster_property_set[@id='o']"
-    patch = f'<diff format="2"><change operation="modify" path="{place}"><change-list>{named}</change-list></change></diff>'
+    patch = (
+        f'<diff format="2"><change operation="modify" path="{place}"><change-list>{named}</change-list></change></diff>'
+    )
     refused = node.ask(protocol.CibChange(serial=1, request="p", kind="patch", xml=patch.encode()))
     assert refused.rc == 65 and "has more than 200 attributes" in refused.message
 
@@ -248,8 +269,12 @@ def test_a_patch_set_of_a_restricted_user_searches_rarely(node: ManagerRig) -> N
     """For a path with other tests than those for ids, all siblings are gone through."""
 
     def patch(path: str) -> protocol.CibChange:
-        changes = "".join(f'<change operation="delete" path="/cib/configuration/crm_config/{path.format(n)}"/>' for n in range(150))
-        return protocol.CibChange(serial=1, request=path, kind="patch", xml=f'<diff format="2">{changes}</diff>'.encode())
+        changes = "".join(
+            f'<change operation="delete" path="/cib/configuration/crm_config/{path.format(n)}"/>' for n in range(150)
+        )
+        return protocol.CibChange(
+            serial=1, request=path, kind="patch", xml=f'<diff format="2">{changes}</diff>'.encode()
+        )
 
     refused = ask(node, patch("x[@id='{}' and @name]"), "operators")
     assert (refused.rc, refused.said.code) == (65, "refusals.no-patch-path")
@@ -257,14 +282,18 @@ def test_a_patch_set_of_a_restricted_user_searches_rarely(node: ManagerRig) -> N
     assert ask(node, patch("x[@id='{}']"), "operators").rc == 0
 
 
-def test_many_small_changes_of_a_restricted_user_do_not_fill_the_memory(node: ManagerRig, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_many_small_changes_of_a_restricted_user_do_not_fill_the_memory(
+    node: ManagerRig, monkeypatch: pytest.MonkeyPatch
+) -> None:
     serial = 100
 
     def value(number: int, text: str) -> protocol.CibChange:
         nonlocal serial
         serial += 1
         pair = f'<nvpair id="p{number}" name="batch-limit" value="{text}"/>'
-        return change(serial, f'<crm_config><cluster_property_set id="o">{pair}</cluster_property_set></crm_config>'.encode())
+        return change(
+            serial, f'<crm_config><cluster_property_set id="o">{pair}</cluster_property_set></crm_config>'.encode()
+        )
 
     monkeypatch.setattr(changes, "BYTES_MAX", 10_000)
     answers = [ask(node, value(number, "3" * 1000), "operators") for number in range(100, 120)]
@@ -275,7 +304,9 @@ def test_many_small_changes_of_a_restricted_user_do_not_fill_the_memory(node: Ma
     assert ask(node, value(101, "3"), "operators").rc == 0, "it becomes smaller"
 
 
-def test_a_large_status_is_not_the_fault_of_who_changes_the_configuration(node: ManagerRig, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_large_status_is_not_the_fault_of_who_changes_the_configuration(
+    node: ManagerRig, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """It comes along where the change does not name a section, as in a patch."""
     monkeypatch.setattr(changes, "BYTES_MAX", 10_000)
     assert node.ask(protocol.AttributeSet(serial=1, request="large", name="large", value="3" * 10_000)).rc == 0

@@ -21,7 +21,9 @@ CASES = {
 
 
 def test_other_times_or_another_token_make_no_other_third_party() -> None:
-    later = msgspec.structs.replace(LOCK, interval_ms=900, lease_ms=5_000, hold=True, options={**LOCK.options, "token_file": "/new"})
+    later = msgspec.structs.replace(
+        LOCK, interval_ms=900, lease_ms=5_000, hold=True, options={**LOCK.options, "token_file": "/new"}
+    )
     assert LOCK.is_as(later)
     assert not LOCK.is_as(msgspec.structs.replace(LOCK, options={**LOCK.options, "name": "another"}))
     assert not LOCK.is_as(msgspec.structs.replace(LOCK, votes=2))

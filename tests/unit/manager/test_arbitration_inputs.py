@@ -51,7 +51,9 @@ class WithArbiters(Several):
             verdict = self.lock(name, question)
         if verdict is not None:
             holder = self.holder if verdict is Verdict.HELD else ""
-            answer = ArbiterAnswer(arbiter=question.arbiter, key=question.key, verdict=verdict, token=self.token, holder=holder)
+            answer = ArbiterAnswer(
+                arbiter=question.arbiter, key=question.key, verdict=verdict, token=self.token, holder=holder
+            )
             self.give(name, ev.ArbiterAnswered(answer=answer))
 
     def lock(self, name: str, question: Question) -> Verdict:
@@ -261,9 +263,19 @@ def test_what_the_policy_demote_lets_stay_is_not_stopped_unless_an_arbiter_objec
     nodes.views((1, 2, 3))
     assert set_option(nodes, 1, "no-quorum-policy", "demote") == 0
     replica = entries.ActionRequest(
-        key="1:1:0:r", node="n1", executor="n1", resource="replica", agent_class="lsb", provider=None, agent="x",
-        operation="start", interval_ms=0, timeout_ms=20_000, target_rc=0, parameters={},
-    )  # fmt: skip
+        key="1:1:0:r",
+        node="n1",
+        executor="n1",
+        resource="replica",
+        agent_class="lsb",
+        provider=None,
+        agent="x",
+        operation="start",
+        interval_ms=0,
+        timeout_ms=20_000,
+        target_rc=0,
+        parameters={},
+    )
     nodes.managers["n1"].executor._activity.active[("n1", "replica")] = replica
     nodes.words = {("n1", "gate"): verdict}
     nodes.views((1,), (2, 3))

@@ -32,7 +32,9 @@ def test_a_node_that_boots_while_it_is_being_fenced_is_no_news() -> None:
     assert told() == []
 
 
-@pytest.mark.parametrize(("enabled", "end"), [("true", "before its node is fenced"), ("false", "without fencing (stonith-enabled=false)")])
+@pytest.mark.parametrize(
+    ("enabled", "end"), [("true", "before its node is fenced"), ("false", "without fencing (stonith-enabled=false)")]
+)
 def test_what_follows_is_told_as_it_is_configured(enabled: str, end: str) -> None:
     both = Several(2)
     both.views((1, 2))
@@ -41,5 +43,9 @@ def test_what_follows_is_told_as_it_is_configured(enabled: str, end: str) -> Non
     change = protocol.CibChange(serial=1, request="r1", kind="modify", xml=xml, section="crm_config", allow_create=True)
     assert both.ask("n1", change).rc == 0
     both.views((1,))
-    (told,) = [effect for effect in both.managers["n1"].arbitration_inputs._machine_lives("n2", both.now) if isinstance(effect, fx.Report)]
+    (told,) = [
+        effect
+        for effect in both.managers["n1"].arbitration_inputs._machine_lives("n2", both.now)
+        if isinstance(effect, fx.Report)
+    ]
     assert sentence(told.code, told.fields).endswith(end)

@@ -34,7 +34,11 @@ class Watched(ManagerRig):
     @property
     def logged(self) -> list[entries.Change]:
         """What was given to the log."""
-        sent = [each.request.payload for each in self.effects if isinstance(each, fx.ToEngine) and isinstance(each.request, group.Submit)]
+        sent = [
+            each.request.payload
+            for each in self.effects
+            if isinstance(each, fx.ToEngine) and isinstance(each.request, group.Submit)
+        ]
         messages = [entries.decode(payload).message for payload in sent]
         return [message for message in messages if isinstance(message, entries.Change)]
 
@@ -44,10 +48,16 @@ def node() -> Watched:
     made = Watched()
     made.form()
     for number, (section, xml) in enumerate(
-        (("resources", b'<resources><primitive id="web" class="ocf" provider="pacemaker" type="Dummy"/></resources>'),
-         ("constraints", b"<constraints>" + LOCATIONS + b"</constraints>"), ("acls", ACLS),
-         ("crm_config", b"<crm_config>" + OPTIONS + b"</crm_config>"))
-    ):  # fmt: skip
+        (
+            (
+                "resources",
+                b'<resources><primitive id="web" class="ocf" provider="pacemaker" type="Dummy"/></resources>',
+            ),
+            ("constraints", b"<constraints>" + LOCATIONS + b"</constraints>"),
+            ("acls", ACLS),
+            ("crm_config", b"<crm_config>" + OPTIONS + b"</crm_config>"),
+        )
+    ):
         answer = made.ask(change(100 + number, xml, section=section))
         assert answer.rc == 0, answer.message
     made.effects.clear()
@@ -62,8 +72,11 @@ def ask(node: Watched, user: str = "root", **fields: Any) -> protocol.Reply:
 
 def test_who_may_write_nothing_is_refused_before_anything_is_searched_or_sent(node: Watched) -> None:
     began = time.process_time()
-    for fields in ({"kind": "delete", "xpath": COSTLY}, {"kind": "modify", "section": "resources", "xml": b'<primitive id="web"/>'},
-                   {"kind": "patch", "xml": f'<diff format="2"><change operation="delete" path="{COSTLY}"/></diff>'.encode()}):  # fmt: skip
+    for fields in (
+        {"kind": "delete", "xpath": COSTLY},
+        {"kind": "modify", "section": "resources", "xml": b'<primitive id="web"/>'},
+        {"kind": "patch", "xml": f'<diff format="2"><change operation="delete" path="{COSTLY}"/></diff>'.encode()},
+    ):
         refused = ask(node, "reader", **fields)
         assert (refused.rc, refused.said) == (4, say("refusals.writes-nothing", user="reader"))
     assert not node.logged and time.process_time() - began < 2
@@ -80,7 +93,9 @@ def test_a_refused_change_of_a_limited_operator_is_not_sent_either(node: Watched
 def test_a_restricted_user_finds_nothing_that_he_may_not_see(node: Watched) -> None:
     """The answer for something hidden is that for something that is not there."""
     for name in ("look", "nosuch"):
-        assert ask(node, "mover", kind="modify", xpath=f"//acl_role[@id='{name}']", xml=b'<acl_role id="look"/>').rc == 105
+        assert (
+            ask(node, "mover", kind="modify", xpath=f"//acl_role[@id='{name}']", xml=b'<acl_role id="look"/>').rc == 105
+        )
 
 
 @pytest.mark.parametrize("user", ["root", "mover"])
@@ -98,7 +113,12 @@ def test_the_log_carries_ids(node: Watched) -> None:
     assert ask(node, kind="delete-all", xpath="//rsc_location[@node='n1']").rc == 0
     one, all_others = node.logged
     assert one.xpath == "/cib/configuration/constraints/rsc_location[@id='l0'][@node='n1']"
-    assert all_others.xpath is None and all_others.xml is not None and b"@id='l1'" in all_others.xml and b"//" not in all_others.xml
+    assert (
+        all_others.xpath is None
+        and all_others.xml is not None
+        and b"@id='l1'" in all_others.xml
+        and b"//" not in all_others.xml
+    )
     assert not paths.quick(node.manager.state.cib.root, "//rsc_location")
 
 
@@ -136,9 +156,19 @@ def test_commands_do_the_costly_searches_themselves(node: Watched) -> None:
 def test_an_older_release_may_have_logged_a_search(node: Watched) -> None:
     """As `b1b848a` writes an entry: it is applied as it stands."""
     old = {
-        "type": "change", "request": "old", "origin": "n2", "client": "cibadmin", "user": "root", "kind": "delete-all", "section": None,
-        "xpath": "//rsc_location[position() > 1]", "xml": None, "allow_create": False, "forced": False, "at": 1_700_000_000,
-    }  # fmt: skip
+        "type": "change",
+        "request": "old",
+        "origin": "n2",
+        "client": "cibadmin",
+        "user": "root",
+        "kind": "delete-all",
+        "section": None,
+        "xpath": "//rsc_location[position() > 1]",
+        "xml": None,
+        "allow_create": False,
+        "forced": False,
+        "at": 1_700_000_000,
+    }
     assert node.view is not None
     payload = msgspec.msgpack.encode([node.view.id, old])
     assert isinstance(entries.decode(payload).message, entries.Change)
@@ -149,7 +179,10 @@ def test_an_older_release_may_have_logged_a_search(node: Watched) -> None:
 
 def test_what_is_no_pattern_of_attributes_is_said(node: Watched) -> None:
     refused = node.ask(protocol.AttributeSet(serial=1, request="a", name="(a", value=None, pattern=True))
-    assert refused.rc == changes.RC_USAGE and "is no regular expression: character 1: this ( is not closed" in refused.message
+    assert (
+        refused.rc == changes.RC_USAGE
+        and "is no regular expression: character 1: this ( is not closed" in refused.message
+    )
 
 
 def test_a_list_whose_search_no_node_would_do_is_refused() -> None:
@@ -160,7 +193,9 @@ def test_a_list_whose_search_no_node_would_do_is_refused() -> None:
     assert node.ask(first).rc == 0
     costly = role.format("//*[count(//*) &gt; 1]").encode()
     refused = node.ask(change(2, costly, section="acls"))
-    assert refused.rc == 78 and refused.message.startswith("p: '//*[count(//*) > 1]' in an access list may take long on every node")
+    assert refused.rc == 78 and refused.message.startswith(
+        "p: '//*[count(//*) > 1]' in an access list may take long on every node"
+    )
     path = "/cib/configuration/acls/acl_role[@id='r']/acl_permission[@id='p']"
     attribute = '<change-attr name="xpath" operation="set" value="//a/.."/>'
     patch = f'<diff format="2"><change operation="modify" path="{path}"><change-list>{attribute}</change-list></change></diff>'
@@ -184,7 +219,11 @@ def test_a_denial_that_is_no_xpath_hides_everything(node: Watched) -> None:
     lists = ACLS.replace(b"//acls", FORGOTTEN.encode())
     assert ask(node, kind="replace", section="acls", xml=lists).rc == 78
     assert ask(node, kind="replace", section="acls", xml=lists, forced=True).rc == 0
-    assert node.ask(protocol.CibQuery(serial=1), user="reader").rc == node.ask(protocol.StatusQuery(serial=1), user="reader").rc == 4
+    assert (
+        node.ask(protocol.CibQuery(serial=1), user="reader").rc
+        == node.ask(protocol.StatusQuery(serial=1), user="reader").rc
+        == 4
+    )
 
 
 def test_what_nobody_foresaw_in_a_trial_is_a_refusal(node: Watched, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -19,7 +19,9 @@ Change = Callable[[Agreed], Agreed]
 
 CHANGES: dict[str, Change] = {
     "arbiter remove": lambda agreed: changes.arbiter_removed(agreed, "office"),
-    "arbiter change": lambda agreed: changes.arbiter_changed(agreed, "office", {"url": "https://lock2.example.net:5480"}),
+    "arbiter change": lambda agreed: changes.arbiter_changed(
+        agreed, "office", {"url": "https://lock2.example.net:5480"}
+    ),
     "arbiter add": lambda agreed: changes.arbiter_added(
         agreed, "second", "lock", {"url": "https://lock3.example.net:5480", "token_file": "/token"}
     ),
@@ -33,7 +35,9 @@ CHANGES: dict[str, Change] = {
 @pytest.mark.parametrize("change", CHANGES)
 @pytest.mark.parametrize("arbiters", [(), (LOCK,)], ids=["alone", "arbiter"])
 @pytest.mark.parametrize("names", [("n1", "n2"), ("n1", "n2", "n3")], ids=["two", "three"])
-def test_a_change_while_a_node_is_away_takes_nobodys_quorum(names: tuple[str, ...], arbiters: tuple[Arbiter, ...], change: str) -> None:
+def test_a_change_while_a_node_is_away_takes_nobodys_quorum(
+    names: tuple[str, ...], arbiters: tuple[Arbiter, ...], change: str
+) -> None:
     if change in ("arbiter remove", "arbiter change") and not arbiters:
         pytest.skip("there is no arbiter")
     life = Life(*names, arbiters=arbiters)

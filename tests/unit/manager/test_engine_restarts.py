@@ -122,6 +122,7 @@ def test_who_is_reloaded_while_its_engine_is_changed_is_spared_as_long() -> None
     assert spared(returning, LOST, 10 * SECOND)
     assert not spared(returning, LOST, 20 * SECOND)
 
+
 def test_it_is_known_for_how_long_it_is_spared_at_most() -> None:
     """The next sign only decides whether it is spared until then."""
     returning = EngineRestarts()

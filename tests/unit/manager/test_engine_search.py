@@ -104,7 +104,9 @@ def test_who_may_go_on_alone_does_so_when_it_has_looked_once() -> None:
     life.until(lambda: life.owners("vip") == [lost], 60)
     runs = life.nodes[lost].engine_process.run
     life.world.run_until(life.world.now + 300 * SECOND)
-    assert (life.engines[lost], life.nodes[lost].engine_process.run) == ("heartbeat", runs), "it serves, and looks for nobody"
+    assert (life.engines[lost], life.nodes[lost].engine_process.run) == ("heartbeat", runs), (
+        "it serves, and looks for nobody"
+    )
 
 
 @pytest.mark.parametrize("size", [2, 3])

@@ -46,9 +46,7 @@ class Several:
             self.boot(name, f"b-{name}")
 
     def boot(self, name: str, boot_id: str, incarnation: int = 7, facts: bytes = b"") -> None:
-        self.managers[name] = Manager(
-            ManagerConfiguration(cluster="c", node=name, nodes=self.nodes, **self.options)
-        )
+        self.managers[name] = Manager(ManagerConfiguration(cluster="c", node=name, nodes=self.nodes, **self.options))
         tables = [effect.data for effect in self.effects.get(name, ()) if isinstance(effect, fx.SavePromiseTable)]
         self.answers[name], self.effects[name] = [], []
         stored = ev.StoredState(promised=0, position=Position(0, 0), cib=None, promises=tables[-1] if tables else b"")
@@ -61,7 +59,12 @@ class Several:
             match effect:
                 case fx.ToEngine(request=group.Submit() as submit):
                     self.wire.append((name, submit))
-                case fx.SaveState(key=key) | fx.SavePromise(key=key) | fx.SavePromiseTable(key=key) | fx.AppendJournal(key=key):
+                case (
+                    fx.SaveState(key=key)
+                    | fx.SavePromise(key=key)
+                    | fx.SavePromiseTable(key=key)
+                    | fx.AppendJournal(key=key)
+                ):
                     if name not in self.disk_hangs:
                         self.give(name, ev.Saved(key=key))
                 case fx.Answer():
@@ -184,9 +187,7 @@ def test_a_fencing_that_is_given_up_is_not_told_as_a_boot():
     ask = protocol.FenceAsked(serial=1, request="f", target="n2", action="reboot", timeout_ms=20_000)
     assert nodes.ask("n1", ask) is None
     manager = nodes.managers["n1"]
-    manager.fencer.want(
-        "n2", "reboot", cause="lost", delay_ms=0, timeout_ms=60_000, now=nodes.now, state=manager.state
-    )
+    manager.fencer.want("n2", "reboot", cause="lost", delay_ms=0, timeout_ms=60_000, now=nodes.now, state=manager.state)
     manager.fencer.want_only(())
     nodes.deaf = set()
     nodes.views((1, 2))
@@ -199,7 +200,12 @@ def test_a_fencing_that_was_interrupted_before_it_began_never_begins() -> None:
     nodes.views((1, 2))
     nodes.deaf = {"n1"}
     nodes.views((1, 2))
-    assert nodes.ask("n1", protocol.FenceAsked(serial=1, request="f", target="n2", action="off", timeout_ms=60_000), client=3) is None
+    assert (
+        nodes.ask(
+            "n1", protocol.FenceAsked(serial=1, request="f", target="n2", action="off", timeout_ms=60_000), client=3
+        )
+        is None
+    )
     nodes.give("n1", ev.ClientGone(client=3))
     nodes.deaf = set()
     nodes.views((1, 2))

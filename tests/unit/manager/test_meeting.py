@@ -42,7 +42,9 @@ def test_what_the_engine_said_that_was_tried_is_forgotten_on_the_way_back() -> N
     meeting.begin({1, 2}, 100)
     meeting.hear(GONE, 1)
     assert meeting.hear(view(1), 2) == []
-    meeting.begin({1, 2}, 100)  # all go back; the next engine has not come yet, or the one that was tried is still there
+    meeting.begin(
+        {1, 2}, 100
+    )  # all go back; the next engine has not come yet, or the one that was tried is still there
     assert meeting.hear(view(1), 50) == []
     assert meeting.hear(GONE, 51) == [GONE]
     assert meeting.hear(view(1), 52) == []

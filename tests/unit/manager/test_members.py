@@ -57,5 +57,8 @@ def test_members_stay_when_the_configuration_is_replaced() -> None:
     nodes = Several(3)
     nodes.views((1, 2, 3))
     replace = change(1, b'<nodes><node id="1" uname="n1"/></nodes>', "nodes")
-    assert nodes.ask("n1", protocol.CibChange(serial=1, request="r1", kind="replace", section="nodes", xml=replace.xml)).rc == 0
+    assert (
+        nodes.ask("n1", protocol.CibChange(serial=1, request="r1", kind="replace", section="nodes", xml=replace.xml)).rc
+        == 0
+    )
     assert [name for _, name in configured(nodes, "n2")] == ["n1", "n2", "n3"]

@@ -86,7 +86,11 @@ def test_all_readers_agree_however_it_is_spelt(option: Option) -> None:
 @given(st.sampled_from(CLUSTER_OPTIONS), st.text(st.characters(codec="ascii", exclude_categories=["Cc"]), max_size=8))
 def test_whatever_is_written_is_a_value_or_the_default(option: Option, text: str) -> None:
     found = read_everywhere(cib_with(option.name, text))
-    assert all(getattr(found, name) == getattr(DEFAULTS, name) for name in found.__struct_fields__ if name != field_name(option))
+    assert all(
+        getattr(found, name) == getattr(DEFAULTS, name)
+        for name in found.__struct_fields__
+        if name != field_name(option)
+    )
 
 
 @pytest.mark.parametrize(
@@ -113,8 +117,6 @@ def test_options_under_a_date_count_everywhere_and_only_then() -> None:
     assert not read_everywhere(cib, NOON).maintenance_mode
     assert read_everywhere(cib, NOON - 1).maintenance_mode, "what was read is of its time"
 
-
-# ---- readers -------------------------------------------------------------------------------------------------------
 
 _OPTIONS = re.compile(r"(^|[._])options(_at)?(\(.*\))?$")
 
@@ -161,7 +163,9 @@ def test_an_option_that_is_documented_has_a_reader(option: Option) -> None:
     of_options, of_anything = attributes_read()
     field = field_name(option)
     has_reader = field in of_options or copied().get(field) in of_anything
-    assert has_reader, f"nothing reads {option.name}: read `options.{field}` where it has its effect (docs/extending.md), or remove its row"
+    assert has_reader, (
+        f"nothing reads {option.name}: read `options.{field}` where it has its effect (docs/extending.md), or remove its row"
+    )
 
 
 def test_each_row_is_a_field() -> None:
@@ -171,9 +175,6 @@ def test_each_row_is_a_field() -> None:
     assert not left, "these fields of ClusterOptions have no row in src/quorate/model/options/cluster.py"
 
 
-# ---- the case -------------------------------------------------------------------------------------------------------
-
-
 def test_a_misspelt_switch_does_not_take_fencing_away() -> None:
     """With a lock arbiter and no watchdog: time is no proof while fencing is on, and `ture` leaves it on."""
     lapses = {}
@@ -181,9 +182,13 @@ def test_a_misspelt_switch_does_not_take_fencing_away() -> None:
         nodes = WithArbiters(Arbiter(name="lock", kind="lock"))
         nodes.feeders = {"n1": 0, "n2": 0}
         nodes.views((1, 2))
-        xml = (f'<crm_config><cluster_property_set id="cib-bootstrap-options"><nvpair id="s" name="stonith-enabled" value="{value}"/>'
-               "</cluster_property_set></crm_config>")  # fmt: skip
-        change = protocol.CibChange(serial=1, request="q", kind="modify", section="crm_config", xml=xml.encode(), allow_create=True)
+        xml = (
+            f'<crm_config><cluster_property_set id="cib-bootstrap-options"><nvpair id="s" name="stonith-enabled" value="{value}"/>'
+            "</cluster_property_set></crm_config>"
+        )
+        change = protocol.CibChange(
+            serial=1, request="q", kind="modify", section="crm_config", xml=xml.encode(), allow_create=True
+        )
         assert nodes.ask("n1", change).rc == 0
         nodes.views((1,), (2,))
         nodes.later(600)
@@ -197,14 +202,20 @@ def test_a_date_turns_an_option_though_nothing_else_happens() -> None:
     nodes.views((1, 2))
     wall = 1_700_000_000  # when these nodes began
     end = moment_text(wall + 60)
-    xml = ('<crm_config><cluster_property_set id="tonight" score="5"><rule id="r" score="INFINITY"><date_expression id="e" '
-           f'operation="lt" end="{end}"/></rule><nvpair id="p" name="no-quorum-policy" value="freeze"/>'
-           "</cluster_property_set></crm_config>")  # fmt: skip
-    change = protocol.CibChange(serial=1, request="q", kind="modify", section="crm_config", xml=xml.encode(), allow_create=True)
+    xml = (
+        '<crm_config><cluster_property_set id="tonight" score="5"><rule id="r" score="INFINITY"><date_expression id="e" '
+        f'operation="lt" end="{end}"/></rule><nvpair id="p" name="no-quorum-policy" value="freeze"/>'
+        "</cluster_property_set></crm_config>"
+    )
+    change = protocol.CibChange(
+        serial=1, request="q", kind="modify", section="crm_config", xml=xml.encode(), allow_create=True
+    )
     assert nodes.ask("n1", change).rc == 0
     for name in ("n1", "n2"):
         assert nodes.rights(name).policy == "freeze"
-        timers = [effect for effect in nodes.effects[name] if isinstance(effect, fx.SetTimer) and effect.name == TURN_TIMER]
+        timers = [
+            effect for effect in nodes.effects[name] if isinstance(effect, fx.SetTimer) and effect.name == TURN_TIMER
+        ]
         assert [(timer.at - nodes.now) // SECOND for timer in timers] == [60]
         nodes.now = timers[0].at
         nodes.give(name, ev.WallClock(wall=wall + 60))

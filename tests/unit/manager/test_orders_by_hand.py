@@ -19,10 +19,15 @@ def change(node, section, xml, user="root"):
     return node.ask(request, user=user)
 
 
-@pytest.mark.parametrize(("pair", "is_refused"), [
-    ('id="a" name="shutdown" value="1"', True), ('id="a" name="terminate" value="true"', True), ('id-ref="order"', True),
-    ('id="a" name="standby" value="on"', False),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("pair", "is_refused"),
+    [
+        ('id="a" name="shutdown" value="1"', True),
+        ('id="a" name="terminate" value="true"', True),
+        ('id-ref="order"', True),
+        ('id="a" name="standby" value="on"', False),
+    ],
+)
 def test_an_order_among_the_permanent_attributes_is_refused(pair, is_refused):
     node = ManagerRig("n1")
     node.form()

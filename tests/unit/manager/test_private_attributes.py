@@ -59,7 +59,9 @@ def test_the_option_makes_no_attribute_private_that_the_cib_has(alone: ManagerRi
 
 def test_changes_of_the_status_and_of_everything_leave_it(alone: ManagerRig) -> None:
     for number, (kind, section, xml) in enumerate((("replace", None, WHOLE), ("modify", "status", b"<status/>"))):
-        change = protocol.CibChange(serial=1, request=f"c{number}", kind=kind, section=section, xml=xml, allow_create=True)
+        change = protocol.CibChange(
+            serial=1, request=f"c{number}", kind=kind, section=section, xml=xml, allow_create=True
+        )
         assert alone.ask(change).rc == 0
         assert value(alone) == ["5"]
 
@@ -69,7 +71,9 @@ def test_a_member_that_comes_gets_it_with_the_state(alone: ManagerRig) -> None:
     assert b"secret" in ReplicatedState.decode(state.encode(), state.position).encode()
 
 
-def test_an_attribute_of_one_node_is_not_looked_for_node_by_node(alone: ManagerRig, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_attribute_of_one_node_is_not_looked_for_node_by_node(
+    alone: ManagerRig, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Every member applies every update, and a ping resource on many nodes sends many."""
     state, usual = alone.manager.state, status.find_node_state
     looks: list[str] = []

@@ -36,7 +36,9 @@ def test_a_postponed_takeover_is_a_question_until_a_person_has_said_now() -> Non
     (question,) = status(nodes).questions
     assert (question.id, question.node, question.words, question.until) == ("takeover:n3:b-n3", "n3", ("now", "no"), 0)
     for word, left in (("no", ("now",)), ("now", ())):
-        request = protocol.TakeoverAsked(serial=1, request=word, node="n3", word=word, boot_id=question.boot_id, loss=question.loss)
+        request = protocol.TakeoverAsked(
+            serial=1, request=word, node="n3", word=word, boot_id=question.boot_id, loss=question.loss
+        )
         assert nodes.ask("n1", request).rc == 0
         assert tuple(word for each in status(nodes).questions for word in each.words) == left
 
@@ -56,9 +58,14 @@ def test_only_a_wait_that_ends_by_itself_is_called_one() -> None:
         "n3 was lost; its takeover waits for a person. See whether n3 still serves, and decide. `quorate takeover now n3` "
         "makes sure that n3 is off and starts its services elsewhere. With `quorate takeover no n3` they wait until n3 is back"
     )
-    assert takeover(timed) == f"n3 was lost; its takeover begins in 20 s. Nothing has to be done. To decide earlier: {both}"
+    assert (
+        takeover(timed)
+        == f"n3 was lost; its takeover begins in 20 s. Nothing has to be done. To decide earlier: {both}"
+    )
     (question,) = status(asked).questions
-    word = protocol.TakeoverAsked(serial=1, request="no", node="n3", word="no", boot_id=question.boot_id, loss=question.loss)
+    word = protocol.TakeoverAsked(
+        serial=1, request="no", node="n3", word="no", boot_id=question.boot_id, loss=question.loss
+    )
     assert asked.ask("n1", word).rc == 0
     assert "a person has said no" in takeover(asked) and "takeover now n3" in takeover(asked)
 

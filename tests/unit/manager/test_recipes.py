@@ -22,13 +22,28 @@ FORMER = {  # as the page of the last release had them
     "olga": ["write", "xpath://lrm_resource[@id='web']", "write", "xpath://nvpair[contains(@name,'-web#')]"],
     "ivan": ["write", "xpath://lrm_resource", "write", "xpath://transient_attributes//nvpair"],
 }
-ROLES = {"starter": recipes()[START], "webstarter": recipes()[START_WEB], "sitter": recipes()[STANDBY], "webcleaner": recipes()[CLEAN_WEB],
-         "cleaner": recipes()[CLEAN_ALL], "painter": ["write", "xpath://transient_attributes//nvpair[@name='colour']"],
-         "clerk": ["write", "xpath://ticket_state"], "root-like": ["write", "xpath:/cib"], **FORMER}  # fmt: skip
+ROLES = {
+    "starter": recipes()[START],
+    "webstarter": recipes()[START_WEB],
+    "sitter": recipes()[STANDBY],
+    "webcleaner": recipes()[CLEAN_WEB],
+    "cleaner": recipes()[CLEAN_ALL],
+    "painter": ["write", "xpath://transient_attributes//nvpair[@name='colour']"],
+    "clerk": ["write", "xpath://ticket_state"],
+    "root-like": ["write", "xpath:/cib"],
+    **FORMER,
+}
 ALLOWED = {
-    "starter": {"web is stopped", "db is stopped"}, "webstarter": {"web is stopped"}, "sitter": {"n1 is in standby"}, "webcleaner": set(),
-    "cleaner": set(), "painter": {"n1 has a colour"}, "clerk": {"a ticket is granted"}, "olga": set(), "ivan": set(),
-}  # fmt: skip
+    "starter": {"web is stopped", "db is stopped"},
+    "webstarter": {"web is stopped"},
+    "sitter": {"n1 is in standby"},
+    "webcleaner": set(),
+    "cleaner": set(),
+    "painter": {"n1 has a colour"},
+    "clerk": {"a ticket is granted"},
+    "olga": set(),
+    "ivan": set(),
+}
 
 
 @pytest.fixture(scope="module")
@@ -51,7 +66,9 @@ def lists(tmp_path_factory: pytest.TempPathFactory) -> str:
 
 
 SWITCH = options('<nvpair id="e" name="enable-acl" value="true"/><nvpair id="s" name="stonith-enabled" value="false"/>')
-RESOURCES = f"""<resources>{primitive("web")}{primitive("db")}{primitive("power", agent="stonith:fence_x")}</resources>"""
+RESOURCES = (
+    f"""<resources>{primitive("web")}{primitive("db")}{primitive("power", agent="stonith:fence_x")}</resources>"""
+)
 
 
 @pytest.fixture
@@ -69,26 +86,37 @@ def node(lists: bytes) -> ManagerRig:
 
 def change(node: ManagerRig, user: str, section: str, xml: str, *, key: str = "k", kind: str = "modify") -> Any:
     asked = protocol.CibChange(
-        serial=1, request=f"{user}-{key}", kind=kind, section=section, xml=xml.encode(), allow_create=kind == "modify",
+        serial=1,
+        request=f"{user}-{key}",
+        kind=kind,
+        section=section,
+        xml=xml.encode(),
+        allow_create=kind == "modify",
         forced=user == "root",
-    )  # fmt: skip
+    )
     return node.ask(asked, user=user)
 
 
 @pytest.mark.parametrize("user", ALLOWED)
 def test_a_role_allows_what_it_says_and_nothing_else(node: ManagerRig, user: str) -> None:
-    done = {what for what, (section, xml) in (HARM | PROMISED).items() if change(node, user, section, xml, key=what).rc != 4}
+    done = {
+        what for what, (section, xml) in (HARM | PROMISED).items() if change(node, user, section, xml, key=what).rc != 4
+    }
     assert done == ALLOWED[user]
 
 
-@pytest.mark.parametrize(("user", "all_of_them"), [("webcleaner", False), ("cleaner", True), ("olga", False), ("ivan", True)])
+@pytest.mark.parametrize(
+    ("user", "all_of_them"), [("webcleaner", False), ("cleaner", True), ("olga", False), ("ivan", True)]
+)
 def test_who_may_clean_up_deletes_failures_with_the_history(node: ManagerRig, user: str, all_of_them: bool) -> None:
     def left() -> set[str]:
         counts = node.manager.state.cib.status.iterfind("node_state/transient_attributes//nvpair")
         return {each.get("name", "") for each in counts}
 
     def clean(resource: str | None) -> int:
-        return int(node.ask(protocol.ClearHistory(serial=1, request=f"{user}-{resource}", resource=resource), user=user).rc)
+        return int(
+            node.ask(protocol.ClearHistory(serial=1, request=f"{user}-{resource}", resource=resource), user=user).rc
+        )
 
     assert left() == {"fail-count-web#start_0", "fail-count-db#start_0"}
     assert clean("web") == 0 and left() == {"fail-count-db#start_0"}
@@ -110,14 +138,26 @@ def test_who_may_write_the_resources_is_not_held_up(node: ManagerRig) -> None:
 
 def test_a_reader_sees_no_secret(lists: str) -> None:
     """Every name that `crm configure show` masks."""
-    names = {pattern.replace("[ _.-]", "_").replace("[_.-]", "_").replace("*", star) for pattern in SECRET_NAMES for star in ("", "x")}
+    names = {
+        pattern.replace("[ _.-]", "_").replace("[_.-]", "_").replace("*", star)
+        for pattern in SECRET_NAMES
+        for star in ("", "x")
+    }
     names |= {"passwd", "password", "password_script", "snmp_priv_passwd", "secret_key", "access_key"}
-    names |= {name.capitalize() for name in names} | {name.upper() for name in names} | {"apiKey", "userPassword", "accessToken"}
+    names |= (
+        {name.capitalize() for name in names}
+        | {name.upper() for name in names}
+        | {"apiKey", "userPassword", "accessToken"}
+    )
     assert all(map(names_a_secret, names))
-    pairs = "".join(f'<nvpair id="n{number}" name="{name}" value="s3cret"/>' for number, name in enumerate(sorted(names)))
+    pairs = "".join(
+        f'<nvpair id="n{number}" name="{name}" value="s3cret"/>' for number, name in enumerate(sorted(names))
+    )
     pairs += '<nvpair id="ip" name="ip" value="::1"/>'
     device = f'<primitive id="p"><instance_attributes id="i">{pairs}</instance_attributes></primitive>'
-    cib = Cib.parse(f"<cib><configuration>{SWITCH}<resources>{device}</resources>{lists}</configuration><status/></cib>".encode())
+    cib = Cib.parse(
+        f"<cib><configuration>{SWITCH}<resources>{device}</resources>{lists}</configuration><status/></cib>".encode()
+    )
     seen = acl.readable(cib, "cleaner")
     assert seen is not None
     text = seen.serialize()

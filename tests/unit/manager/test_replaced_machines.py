@@ -82,7 +82,9 @@ def test_a_node_that_lives_outside_the_cluster_keeps_its_place(how: str) -> None
     life = stopped()
     sees(life, KEY)
     agreed = life.present_of("n1")
-    following = {"renamed": node_renamed(agreed, "n3", "db3"), "replaced": agreed}.get(how, node_moved(agreed, "n3", ["10.0.0.9"]))
+    following = {"renamed": node_renamed(agreed, "n3", "db3"), "replaced": agreed}.get(
+        how, node_moved(agreed, "n3", ["10.0.0.9"])
+    )
     name = "" if how == "renamed" else "n3"
     began = life.world.now
     told = asked(life, following, replaces=name)

@@ -26,9 +26,21 @@ LISTS = b"""<acls><acl_role id="reader"><acl_permission id="r" kind="read" xpath
 OPTION = '<crm_config><cluster_property_set id="o"><nvpair id="{0}" name="{0}" value="{1}"/></cluster_property_set></crm_config>'
 USERS = ("root", "maria", "rita", "olga")  # maria: while the lists are off
 GIVEN: dict[str, Any] = {
-    "request": "q", "kind": "modify", "name": "colour", "value": "red", "target": "n1", "action": "reboot", "resource": "web", "node": "n1",
-    "word": "no", "token": "t", "timeout_ms": 1, "agent": "ocf:pacemaker:Dummy", "next": None, "verb": "resume",
-}  # fmt: skip
+    "request": "q",
+    "kind": "modify",
+    "name": "colour",
+    "value": "red",
+    "target": "n1",
+    "action": "reboot",
+    "resource": "web",
+    "node": "n1",
+    "word": "no",
+    "token": "t",
+    "timeout_ms": 1,
+    "agent": "ocf:pacemaker:Dummy",
+    "next": None,
+    "verb": "resume",
+}
 
 
 def example(kind: type[Any]) -> Any:

@@ -60,7 +60,10 @@ def test_a_change_is_answered_with_its_version_and_remembered():
 def test_others_leave_root_room_for_requests(monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr(open_requests, "OPEN_MAX", 3)
     node = ManagerRig()  # before the first view every request waits
-    codes = [getattr(node.ask(change(number, OPTION), user="hacluster" if number == 9 else "olga"), "rc", None) for number in range(10)]
+    codes = [
+        getattr(node.ask(change(number, OPTION), user="hacluster" if number == 9 else "olga"), "rc", None)
+        for number in range(10)
+    ]
     assert codes == [None, None, None, 124, 124, 124, 124, 124, 124, None]
 
 
@@ -98,7 +101,9 @@ def test_without_quorum_a_change_is_refused_in_words_and_a_forced_one_is_named()
     node = ManagerRig("n1", "n2", "n3")
     node.form()
     refused = node.ask(change(1, OPTION))
-    assert refused.rc == 106 and refused.said == say("refusals.no-right", why="votes", remedy=say("refusals.force-forks"))
+    assert refused.rc == 106 and refused.said == say(
+        "refusals.no-right", why="votes", remedy=say("refusals.force-forks")
+    )
     forced = node.ask(change(2, OPTION, forced=True))
     assert forced.rc == 0
     assert "manager.forked" in [said.code for said in node.ask(protocol.StatusQuery(serial=3)).sentences]
@@ -230,7 +235,9 @@ def test_deleting_by_a_pattern_also_deletes_what_waits():
     node.form()
     node.ask(protocol.AttributeSet(serial=1, request="a", name="ping-a", value="1", delay_ms=5000))
     node.ask(protocol.AttributeSet(serial=2, request="b", name="ping", value=None, pattern=True))
-    for timer in [effect.name for effect in node.effects if isinstance(effect, fx.SetTimer) and "ping-a" in effect.name]:
+    for timer in [
+        effect.name for effect in node.effects if isinstance(effect, fx.SetTimer) and "ping-a" in effect.name
+    ]:
         node.give(ev.TimerFired(name=timer))
     assert node.ask(protocol.AttributeQuery(serial=3, name="ping-a")).rc == 105
     assert status.get_attribute(node.manager.state.cib, "n1", "ping-a") is None
@@ -290,7 +297,9 @@ def test_the_journal_brings_back_the_same_configuration_with_its_stamps():
     node = ManagerRig()
     node.form()
     node.ask(change(1, OPTION))
-    records = tuple(record for effect in node.effects if isinstance(effect, fx.AppendJournal) for record in effect.records)
+    records = tuple(
+        record for effect in node.effects if isinstance(effect, fx.AppendJournal) for record in effect.records
+    )
     saved = [effect for effect in node.effects if isinstance(effect, fx.SaveState)]
     assert records and saved
     first = Manager(node.manager.configuration)
@@ -338,7 +347,9 @@ def test_links_are_listed_with_kind_and_address():
 def test_a_changed_address_is_listed_while_the_engine_goes_on():
     """It tells the address with which it was started."""
     node = ManagerRig("n1", "n2")
-    former = group.LinkStatus(peer=2, link="net0", up=True, kind="udp", address="10.0.0.2:5405", received=1, lost=0, rtt_us=None)
+    former = group.LinkStatus(
+        peer=2, link="net0", up=True, kind="udp", address="10.0.0.2:5405", received=1, lost=0, rtt_us=None
+    )
     status = group.EngineStatus(engine="heartbeat", node=1, token_ms=1000, view=None, links=(former,), counters={})
     node.give(ev.FromEngine(event=status))
     node.give(ev.FromEngine(event=group.LinkChanged(peer=2, link="net0", up=True, cause="")))
@@ -363,7 +374,12 @@ def test_links_of_what_was_removed_are_not_listed():
     node.manager.state.cib.touch()
     node.manager.settings.start()
     (shown,) = node.ask(protocol.StatusQuery(serial=1)).links
-    assert (shown.peer, shown.link, shown.kind, shown.address) == ("n2", "net0", "udp", "10.0.0.2")  # by the settings that hold
+    assert (shown.peer, shown.link, shown.kind, shown.address) == (
+        "n2",
+        "net0",
+        "udp",
+        "10.0.0.2",
+    )  # by the settings that hold
 
 
 def test_nodes_without_the_new_key_stand_at_the_top_of_the_status():
@@ -375,7 +391,11 @@ def test_nodes_without_the_new_key_stand_at_the_top_of_the_status():
     assert say("manager.key-changes", nodes=("n2", "n3"), epoch=2) in answer.sentences
     node.give(ev.FromEngine(event=group.KeyState(newest=2, sends=2, behind=())))
     answer = node.ask(protocol.StatusQuery(serial=2))
-    assert answer.key_epoch == 2 and answer.keys_behind == () and "manager.key-changes" not in [said.code for said in answer.sentences]
+    assert (
+        answer.key_epoch == 2
+        and answer.keys_behind == ()
+        and "manager.key-changes" not in [said.code for said in answer.sentences]
+    )
 
 
 def test_an_engine_that_is_gone_tells_nothing_of_keys():
@@ -438,9 +458,13 @@ def test_a_journal_that_cannot_be_read_claims_no_more_than_what_was_read():
 
 def test_a_restarted_manager_still_says_that_its_configuration_is_a_fork():
     manager = Manager(ManagerRig().manager.configuration)
-    stored = ev.StoredState(promised=1, position=Position(1, 1), cib=manager.state.cib.serialize(), dirty=True, forked="n1 by me")
+    stored = ev.StoredState(
+        promised=1, position=Position(1, 1), cib=manager.state.cib.serialize(), dirty=True, forked="n1 by me"
+    )
     manager.handle(ev.Started(boot_id="b", incarnation=2, stored=stored, wall=1), 0)
-    effects = manager.handle(ev.Asked(client=1, uid=0, user="root", request=protocol.StatusQuery(serial=1, cib=False)), 0)
+    effects = manager.handle(
+        ev.Asked(client=1, uid=0, user="root", request=protocol.StatusQuery(serial=1, cib=False)), 0
+    )
     answer = next(effect.answer for effect in effects if isinstance(effect, fx.Answer))
     assert say("manager.forked", where="n1 by me") in answer.sentences
 
@@ -448,9 +472,19 @@ def test_a_restarted_manager_still_says_that_its_configuration_is_a_fork():
 def started(node: ManagerRig, resource: str) -> None:
     """The resource is started on this node, as the DC asks for it."""
     request = entries.ActionRequest(
-        key=f"1:1:0:{resource}", node="n1", executor="n1", resource=resource, agent_class="lsb", provider=None, agent="x",
-        operation="start", interval_ms=0, timeout_ms=20_000, target_rc=0, parameters={},
-    )  # fmt: skip
+        key=f"1:1:0:{resource}",
+        node="n1",
+        executor="n1",
+        resource=resource,
+        agent_class="lsb",
+        provider=None,
+        agent="x",
+        operation="start",
+        interval_ms=0,
+        timeout_ms=20_000,
+        target_rc=0,
+        parameters={},
+    )
     for effect in node.manager.executor.handle(ev.Committed(entry=request, view_index=1, mine=True), Moment(node.now)):
         if isinstance(effect, fx.RunAgent):
             node.give(ev.AgentExited(key=effect.key, rc=0, started_at=5, execution_ms=1))
@@ -477,7 +511,9 @@ def test_without_a_group_the_policy_of_the_stored_configuration_counts():
     started(node, "web")
     node.give(ev.TimerFired(name="node-facts"))
     facts = [effect.data for effect in node.effects if isinstance(effect, fx.SaveFacts)][-1]
-    node.ask(change(1, OPTION.replace(b'name="x"', b'name="no-quorum-policy"').replace(b'value="1"', b'value="ignore"')))
+    node.ask(
+        change(1, OPTION.replace(b'name="x"', b'name="no-quorum-policy"').replace(b'value="1"', b'value="ignore"'))
+    )
     cib = node.manager.state.cib.serialize()
     assert b'value="ignore"' in cib
     again = Manager(node.manager.configuration)
@@ -496,6 +532,8 @@ def test_a_shutdown_by_command_has_an_end_too():
     assert [timer.at for timer in armed] == [node.now + 20 * 60 * SECOND]
     node.effects.clear()
     node.ask(protocol.Shutdown(serial=2, request="s2", node="n1"))
-    assert not [e for e in node.effects if isinstance(e, fx.SetTimer) and e.name == "node-departure"], "counted from the first"
+    assert not [e for e in node.effects if isinstance(e, fx.SetTimer) and e.name == "node-departure"], (
+        "counted from the first"
+    )
     node.give(ev.TimerFired(name="node-departure"))
     assert [e.how for e in node.effects if isinstance(e, fx.StopNode)] == ["left"]

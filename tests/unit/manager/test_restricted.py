@@ -87,7 +87,9 @@ def test_the_status_is_shown_to_who_may_read_it(node: ManagerRig, words: tuple[s
     assert code == 0 and "web" in text and "db" in text and "n2" in text and "FENCING IS SWITCHED OFF" in text, said
 
 
-@pytest.mark.parametrize("words", [("crm_mon", "-1rA"), ("crm_mon", "-1", "--output-as=xml"), ("crm_mon", "-s"), ("crm", "status")])
+@pytest.mark.parametrize(
+    "words", [("crm_mon", "-1rA"), ("crm_mon", "-1", "--output-as=xml"), ("crm_mon", "-s"), ("crm", "status")]
+)
 @pytest.mark.parametrize("who", ["webmaster", "half"])
 def test_a_part_of_it_is_shown_as_well(node: ManagerRig, who: str, words: tuple[str, ...]) -> None:
     _, text, said = run(node, who, *words)
@@ -104,12 +106,17 @@ def test_resources_are_looked_at_as_far_as_they_may_be_read(node: ManagerRig) ->
     assert run(node, "monitor", "crm_resource", "--list-raw")[:2] == (0, "web\ndb\n")
     assert run(node, "webmaster", "crm_resource", "--list-raw")[:2] == (0, "web\n")
     assert run(node, "webmaster", "crm_resource", "-r", "web", "--get-parameter", "passwd")[:2] == (0, "s3cret\n")
-    assert "s3cret" not in "".join(map(str, run(node, "monitor", "crm_resource", "-r", "web", "--get-parameter", "passwd")))
+    assert "s3cret" not in "".join(
+        map(str, run(node, "monitor", "crm_resource", "-r", "web", "--get-parameter", "passwd"))
+    )
     for who, resource in (("monitor", "web"), ("half", "db")):
         code, text, said = run(node, who, "crm_resource", "-r", resource, "--locate")
         assert code == 0 and f"resource {resource} is NOT running" in text + said
         assert run(node, who, "crm_resource", "-r", resource, "--why")[0] == 0
-    for question in ("--locate", "--why"):  # of the state of the nodes he sees nothing, so nobody tells him that it is stopped
+    for question in (
+        "--locate",
+        "--why",
+    ):  # of the state of the nodes he sees nothing, so nobody tells him that it is stopped
         code, text, said = run(node, "webmaster", "crm_resource", "-r", "web", question)
         assert code == 4 and "You may not see the state of the nodes" in said and "NOT" not in text
 
@@ -117,7 +124,12 @@ def test_resources_are_looked_at_as_far_as_they_may_be_read(node: ManagerRig) ->
 def test_the_values_themselves_are_reduced(node: ManagerRig) -> None:
     whole = node.ask(protocol.StatusQuery(serial=1))
     told = node.ask(protocol.StatusQuery(serial=1), user="monitor")
-    assert b"s3cret" in whole.cib and b"s3cret" not in told.cib and told.nodes == whole.nodes and told.banners == whole.banners
+    assert (
+        b"s3cret" in whole.cib
+        and b"s3cret" not in told.cib
+        and told.nodes == whole.nodes
+        and told.banners == whole.banners
+    )
     half = node.ask(protocol.StatusQuery(serial=1, cib=False), user="half")
     assert half.cib is None and [each.name for each in half.nodes] == ["n1"] and half.quorate == whole.quorate
     assert all("n2" not in text for text in half.banners)
@@ -128,13 +140,30 @@ def test_the_values_themselves_are_reduced(node: ManagerRig) -> None:
 def fenced(node: ManagerRig) -> Iterator[ManagerRig]:
     """n1, for a resource, by a device and a node that not everybody may see."""
     request = entries.FenceRequest(
-        id="n2-7-1", target="n1", boot_id="b", action="reboot", origin="n2", client="quorate", executor="n2", devices=("db",), timeout_ms=1,
-        delay_ms=0, cause="db failed there: stop has failed (1)", at=1_700_000_000,
-    )  # fmt: skip
+        id="n2-7-1",
+        target="n1",
+        boot_id="b",
+        action="reboot",
+        origin="n2",
+        client="quorate",
+        executor="n2",
+        devices=("db",),
+        timeout_ms=1,
+        delay_ms=0,
+        cause="db failed there: stop has failed (1)",
+        at=1_700_000_000,
+    )
     result = entries.FenceResult(
-        id=request.id, target="n1", boot_id="b", action="reboot", executor="n2", device="db", confirmed=False, reason="db: no answer",
+        id=request.id,
+        target="n1",
+        boot_id="b",
+        action="reboot",
+        executor="n2",
+        device="db",
+        confirmed=False,
+        reason="db: no answer",
         at=1_700_000_001,
-    )  # fmt: skip
+    )
     node.manager.state.fences[request.id] = FenceState(request=request, result=result)
     yield node
     del node.manager.state.fences[request.id]
@@ -156,7 +185,11 @@ def test_who_sees_the_node_sees_that_it_was_fenced(fenced: ManagerRig) -> None:
     (seen,) = fenced.ask(protocol.StatusQuery(serial=1), user="node-n1").fences
     assert (seen.target, seen.state, seen.client) == ("n1", "failed", "quorate")
     (seen,) = fenced.ask(protocol.StatusQuery(serial=1), user="monitor").fences
-    assert seen.cause.startswith("db failed there") and (seen.device, seen.executor, seen.reason) == ("db", "n2", "db: no answer")
+    assert seen.cause.startswith("db failed there") and (seen.device, seen.executor, seen.reason) == (
+        "db",
+        "n2",
+        "db: no answer",
+    )
 
 
 CLEANERS = b"""<acls><acl_role id="cleaner"><acl_permission id="c1" kind="read" xpath="/cib"/>
@@ -177,13 +210,26 @@ def failed() -> ManagerRig:
     made = ManagerRig()
     made.form()
     for number, (section, xml) in enumerate((("resources", RESOURCES), ("acls", CLEANERS), ("crm_config", OPTIONS)), 1):
-        asked = protocol.CibChange(serial=number, request=f"r{number}", kind="modify", section=section, xml=xml, allow_create=True)
+        asked = protocol.CibChange(
+            serial=number, request=f"r{number}", kind="modify", section=section, xml=xml, allow_create=True
+        )
         assert made.ask(asked).rc == 0
     for resource in ("web", "db"):
         result = entries.ActionResult(
-            key=f"1:0:0:{resource}", node="n1", executor="n1", resource=resource, agent_class="ocf", provider="pacemaker", agent="Dummy",
-            operation="monitor", interval_ms=10_000, rc=1, status=0, call_id=1, reason="",
-        )  # fmt: skip
+            key=f"1:0:0:{resource}",
+            node="n1",
+            executor="n1",
+            resource=resource,
+            agent_class="ocf",
+            provider="pacemaker",
+            agent="Dummy",
+            operation="monitor",
+            interval_ms=10_000,
+            rc=1,
+            status=0,
+            call_id=1,
+            reason="",
+        )
         status.record_result(made.manager.state.cib, result)
         status.set_attribute(made.manager.state.cib, "n1", f"fail-count-{resource}#monitor_10000", "1")
     return made

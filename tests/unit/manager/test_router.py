@@ -23,7 +23,9 @@ def test_the_table_has_all_parts_of_a_manager() -> None:
 
 def test_every_event_is_heard_by_a_part() -> None:
     heard = {kind for part in PARTS.values() for kind in part.EVENTS}
-    assert set(get_args(ev.Routed)) - heard == {ev.FromEngine, ev.TimerFired}, "the one is unwrapped, the other goes by its name"
+    assert set(get_args(ev.Routed)) - heard == {ev.FromEngine, ev.TimerFired}, (
+        "the one is unwrapped, the other goes by its name"
+    )
 
 
 def test_every_timer_is_heard_by_exactly_one_part() -> None:
@@ -32,7 +34,9 @@ def test_every_timer_is_heard_by_exactly_one_part() -> None:
         for package in PACKAGES
         for path in (CORE / package).rglob("*.py")
         for line in ast.parse(path.read_text()).body
-        if isinstance(line, ast.Assign) and isinstance(line.value, ast.Constant) and ast.unparse(line.targets[0]).endswith("TIMER")
+        if isinstance(line, ast.Assign)
+        and isinstance(line.value, ast.Constant)
+        and ast.unparse(line.targets[0]).endswith("TIMER")
     }
     assert len(names) > 30
     assert [name for name in names if len(receivers(ev.TimerFired(name=str(name)))) != 1] == []

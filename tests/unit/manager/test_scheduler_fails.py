@@ -56,7 +56,13 @@ def test_the_second_time_says_what_is_known(node: ManagerRig) -> None:
     run(node, None)
     (waiting,) = told(node)
     assert waiting.stops_all and waiting.command in waiting.text
-    for part in ("THE SCHEDULER FAILS on n1", ERROR, INPUT, "by alice with cibadmin on n1", f"`quorate history diff {epoch}`"):
+    for part in (
+        "THE SCHEDULER FAILS on n1",
+        ERROR,
+        INPUT,
+        "by alice with cibadmin on n1",
+        f"`quorate history diff {epoch}`",
+    ):
         assert part in waiting.text
     run(node, Graph(synapses=()))
     assert not told(node)

@@ -60,7 +60,11 @@ def test_the_first_settings_are_those_of_the_files() -> None:
     life = Life("n1", "n2")
     assert life.agreed("n1") == life.agreed("n2")
     agreed = life.holds()
-    assert (agreed.epoch, agreed.former, agreed.says_the_same(Agreed.of(first_settings(["n1", "n2"])))) == (1, None, True)
+    assert (agreed.epoch, agreed.former, agreed.says_the_same(Agreed.of(first_settings(["n1", "n2"])))) == (
+        1,
+        None,
+        True,
+    )
     assert agreed.identity
 
 
@@ -93,10 +97,16 @@ def test_a_cluster_grows_and_shrinks_under_its_service(size: int) -> None:
     refused = life.tell("n1", node_removed(life.holds(), new))
     assert (refused.rc, refused.said) == (107, say("refusals.node-runs", node=new))
     life.nodes[new].ask_to_stop()
-    life.until(lambda: life.nodes[new].departed and not any(each.is_here for each in life.tell("n1").nodes if each.node == new))
+    life.until(
+        lambda: life.nodes[new].departed and not any(each.is_here for each in life.tell("n1").nodes if each.node == new)
+    )
     assert life.tell("n1", node_removed(life.holds(), new)).rc == 0
     manager = life.nodes["n1"].manager
-    assert manager is not None and new not in manager.state.nodes and f'uname="{new}"'.encode() not in manager.state.cib.serialize()
+    assert (
+        manager is not None
+        and new not in manager.state.nodes
+        and f'uname="{new}"'.encode() not in manager.state.cib.serialize()
+    )
     life.world.run_until(life.world.now + 60 * SECOND)
     assert life.owners("vip") == owner
 
@@ -253,7 +263,9 @@ def test_without_fencing_the_others_wait_for_all_stops_of_a_node_that_does_not_c
     life.agents.times = lambda node, effect: 15 * SECOND if effect.operation == "stop" else None
     life.nodes["n1"].slow_engines = {"corosync": 200 * SECOND, "heartbeat": 200 * SECOND}
     life.ask_settings("n2", on(life, "corosync"))
-    life.until(lambda: bool(life.owners("vip") and life.owners("db")) and "vip" not in life.nodes["n1"].machine.services)
+    life.until(
+        lambda: bool(life.owners("vip") and life.owners("db")) and "vip" not in life.nodes["n1"].machine.services
+    )
 
 
 def test_the_engine_changes_only_while_everybody_is_here() -> None:
@@ -304,7 +316,9 @@ def test_who_has_only_the_first_step_of_a_change_learns_of_its_end() -> None:
     manager.settings.agreed = first
     assert len(manager.settings._heard(agreement.ended(first))) == 1
     manager.settings.agreed = last = agreement.ended(first)
-    assert len(manager.settings._heard(last)) == 1  # it lost the others before its engine was told: who was added is a stranger to that
+    assert (
+        len(manager.settings._heard(last)) == 1
+    )  # it lost the others before its engine was told: who was added is a stranger to that
     assert manager.settings._heard(msgspec.structs.replace(last, epoch=last.epoch - 1)) == []
 
 

@@ -26,7 +26,9 @@ KEY = Sign(kind="key", node="n3", link="net0", address="10.0.0.3")
 def sees(nodes: Several, member: str, *signs: Sign) -> None:
     """As the manager's process of this member tells it (`host/manager/absent_nodes`)."""
     nodes.now += 1
-    said = protocol.AttributeSet(serial=1, request=f"sees-{member}-{nodes.now}", name=ATTRIBUTE, value=written(signs), private=True)
+    said = protocol.AttributeSet(
+        serial=1, request=f"sees-{member}-{nodes.now}", name=ATTRIBUTE, value=written(signs), private=True
+    )
     assert nodes.ask(member, said).rc == 0
 
 
@@ -186,4 +188,9 @@ def test_what_is_written_is_read_again_and_a_newer_release_may_say_more() -> Non
     assert text is not None
     assert list(read(text + " smells|n3|net0|10.0.0.3 answers")) == [KEY, ANSWERS]
     assert written([]) is None
-    assert [kind_of(code) for code in ("wrong-key", "key-epoch", "other-engine", "version")] == ["key", "key", "engine", "packets"]
+    assert [kind_of(code) for code in ("wrong-key", "key-epoch", "other-engine", "version")] == [
+        "key",
+        "key",
+        "engine",
+        "packets",
+    ]

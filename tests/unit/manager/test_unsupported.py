@@ -78,7 +78,13 @@ def test_and_before_the_first_resource_inside_a_bundle_however_it_comes() -> Non
     hellos["n2"] = msgspec.structs.replace(hellos["n1"], node="n2", rules=entries.BUNDLES - 1)
     assert node.ask(change(1, resources(PLAIN), section="resources")).rc == 0
     place = b"""<change operation="create" path="/cib/configuration/resources/bundle[@id='b']" position="1">"""
-    patch = b'<diff format="2">' + place + b'<primitive id="web" class="ocf" provider="heartbeat" type="Dummy"/></change></diff>'
+    patch = (
+        b'<diff format="2">'
+        + place
+        + b'<primitive id="web" class="ocf" provider="heartbeat" type="Dummy"/></change></diff>'
+    )
     for serial, xml in enumerate((resources(FILLED), patch), start=2):
         answer = node.ask(change(serial, xml, section="resources", forced=True))
-        assert answer.rc == 78 and answer.message.startswith("web would run inside a bundle, and n2 runs an older release")
+        assert answer.rc == 78 and answer.message.startswith(
+            "web would run inside a bundle, and n2 runs an older release"
+        )

@@ -22,7 +22,9 @@ from .rig import ManagerRig
 
 
 def wish(node: ManagerRig, verb: Any) -> Any:
-    return node.ask(protocol.UpdateChange(serial=1, request=f"update:{verb}", verb=verb, run="r", turns=(Turn(node="n1"),)))
+    return node.ask(
+        protocol.UpdateChange(serial=1, request=f"update:{verb}", verb=verb, run="r", turns=(Turn(node="n1"),))
+    )
 
 
 def status(node: ManagerRig) -> Any:
@@ -61,7 +63,11 @@ def test_a_stop_is_shown_first_and_is_an_alert() -> None:
     first = verdict(cib, 1, told)[0]
     assert first.level == "warning" and in_words(as_line(first, 1)).startswith(cause)
     assert all("quorate update resume" in in_words(as_line(first, 1), language) for language in LANGUAGES)
-    alerts = [each for each in node.effects if isinstance(each, fx.Report) and each.code in REPORTS and each.code.startswith("update")]
+    alerts = [
+        each
+        for each in node.effects
+        if isinstance(each, fx.Report) and each.code in REPORTS and each.code.startswith("update")
+    ]
     assert [each.code for each in alerts] == ["update-begun", "update-stopped"] and cause in alerts[1].fields["text"]
 
 
@@ -77,7 +83,11 @@ def test_a_run_waits_beside_an_earlier_release_and_can_be_abandoned() -> None:
     meet_an_earlier_release(node)
     tell(node, outcome="done")
     told = status(node)
-    assert told.updates.run.step is UpdateStep.FETCHING and not told.update_stands and "release of n0 is too old" in told.banners[0]
+    assert (
+        told.updates.run.step is UpdateStep.FETCHING
+        and not told.update_stands
+        and "release of n0 is too old" in told.banners[0]
+    )
     assert wish(node, "abandon").rc == 0 and b'id="quorate-update"' not in node.manager.state.cib.serialize()
 
 

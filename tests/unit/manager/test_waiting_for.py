@@ -97,12 +97,15 @@ def test_the_last_of_a_pair_needs_no_other_and_an_arbiter_takes_the_place_of_a_n
     assert not is_thin(arbitrated)
 
 
-@pytest.mark.parametrize(("holder", "detail", "told"), [
-    ("", "the service has restarted", "grants its vote to nobody yet (the service has restarted)"),
-    ("n1", "the service has restarted", "grants its vote to nobody yet (the service has restarted)"),
-    ("n2", "another holds it", "has decided for n2"),
-    ("", "", "has decided for the other side"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("holder", "detail", "told"),
+    [
+        ("", "the service has restarted", "grants its vote to nobody yet (the service has restarted)"),
+        ("n1", "the service has restarted", "grants its vote to nobody yet (the service has restarted)"),
+        ("n2", "another holds it", "has decided for n2"),
+        ("", "", "has decided for the other side"),
+    ],
+)
 def test_an_arbiter_that_waits_itself_has_not_decided_for_the_other_side(holder: str, detail: str, told: str) -> None:
     nodes = WithArbiters(LOCK)
     nodes.words = {("n1", "lock"): None, ("n2", "lock"): None}
@@ -142,15 +145,35 @@ DEVICE = (
 
 def ended(operation: str, rc: int, reason: str = "") -> entries.ActionResult:
     return entries.ActionResult(
-        key=f"{rc}:1:0:u", node="n2", executor="n2", resource="db", agent_class="ocf", provider="p", agent="d", operation=operation,
-        interval_ms=0, rc=rc, status=0, call_id=1 + rc, reason=reason, started_at=1_700_000_000 + rc,
-    )  # fmt: skip
+        key=f"{rc}:1:0:u",
+        node="n2",
+        executor="n2",
+        resource="db",
+        agent_class="ocf",
+        provider="p",
+        agent="d",
+        operation=operation,
+        interval_ms=0,
+        rc=rc,
+        status=0,
+        call_id=1 + rc,
+        reason=reason,
+        started_at=1_700_000_000 + rc,
+    )
 
 
 def tried(manager: Manager, cause: str, **result: object) -> None:
     """The cluster has tried to fence n2, in its present boot."""
-    about = {"id": f"f{len(manager.state.fences)}", "target": "n2", "boot_id": "b-n2", "action": "reboot", "executor": "n1"}
-    request = entries.FenceRequest(**about, origin="n1", client="c", devices=("bmc",), timeout_ms=1, delay_ms=0, cause=cause, at=1)
+    about = {
+        "id": f"f{len(manager.state.fences)}",
+        "target": "n2",
+        "boot_id": "b-n2",
+        "action": "reboot",
+        "executor": "n1",
+    }
+    request = entries.FenceRequest(
+        **about, origin="n1", client="c", devices=("bmc",), timeout_ms=1, delay_ms=0, cause=cause, at=1
+    )
     told = {"confirmed": False, "device": "", "reason": "bmc reboot: login failed (exit code 1)"} | result
     manager.state.fences[request.id] = FenceState(request=request, result=entries.FenceResult(**about, **told))
 
@@ -195,7 +218,9 @@ def test_a_member_that_cannot_be_fenced_is_named_with_the_resource_until_somebod
     assert waiting(nodes) == [], "that was a person's wish"
     tried(manager, "db could not be stopped there (exit code 1; target is busy)")
     (each,) = (each.told for each in manager.waiting_for.waiting(nodes.now))
-    assert each.text.startswith("n2 must be fenced and is not, so db is not started elsewhere. The cause: db could not be stopped there")
+    assert each.text.startswith(
+        "n2 must be fenced and is not, so db is not started elsewhere. The cause: db could not be stopped there"
+    )
     assert "login failed" in each.text and "`crm resource cleanup db n2`" in each.text
     assert waiting(nodes) == [("fencing", "stonith_admin --confirm n2")]
     history = status.find_history(manager.state.cib, "n2", "db")
@@ -219,7 +244,11 @@ def test_an_arbiter_that_is_silent_or_has_decided_is_named() -> None:
 
 
 def reports(nodes: Several, name: str = "n1") -> list[str]:
-    return [effect.code for effect in nodes.effects[name] if isinstance(effect, fx.Report) and effect.code.startswith("waiting")]
+    return [
+        effect.code
+        for effect in nodes.effects[name]
+        if isinstance(effect, fx.Report) and effect.code.startswith("waiting")
+    ]
 
 
 def test_the_log_is_told_once_it_has_lasted_and_again_when_it_is_over() -> None:

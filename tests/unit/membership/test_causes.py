@@ -21,7 +21,10 @@ SILENT = LinkEvidence(is_heard=False, carrier=True, peer_macs=NOBODY, echo=False
         (msgspec.structs.replace(SILENT, carrier=False), LinkCause.OWN_PORT),
         (msgspec.structs.replace(SILENT, own_macs=ONE), LinkCause.OWN_ADDRESS_TWICE),
         (msgspec.structs.replace(SILENT, peer_macs=TWO, echo=True), LinkCause.PEER_ADDRESS_TWICE),
-        (msgspec.structs.replace(SILENT, peer_macs=TWO, cards=2, echo=True), LinkCause.BLOCKED),  # two links over one switch
+        (
+            msgspec.structs.replace(SILENT, peer_macs=TWO, cards=2, echo=True),
+            LinkCause.BLOCKED,
+        ),  # two links over one switch
         (msgspec.structs.replace(SILENT, is_heard=True, peer_macs=ONE, echo=True), LinkCause.ONE_WAY_BLOCKED),
         (msgspec.structs.replace(SILENT, is_heard=True, peer_macs=ONE), LinkCause.ONE_WAY_LOSS),
         (msgspec.structs.replace(SILENT, is_heard=True, echo=None), LinkCause.UNKNOWN),
@@ -47,7 +50,9 @@ def test_every_sight_has_a_cause_and_every_cause_a_sentence() -> None:
         (True, False, None),
         (True, False, None),
     ):
-        seen = LinkEvidence(is_heard=heard, carrier=carrier, own_macs=own, peer_macs=peer, echo=echo, others_answer=others)
+        seen = LinkEvidence(
+            is_heard=heard, carrier=carrier, own_macs=own, peer_macs=peer, echo=echo, others_answer=others
+        )
         cause = cause_of(seen)
         found.add(cause)
         if cause in (LinkCause.ONE_WAY_BLOCKED, LinkCause.ONE_WAY_LOSS):

@@ -49,7 +49,9 @@ def test_silence_of_a_token_takes_the_link_down_and_not_a_moment_less() -> None:
     assert subject.judge(last + SECOND - 1) == []
     assert subject.deadline() == last + SECOND
     turns = subject.judge(last + SECOND)
-    assert [(turn.peer, turn.up, turn.cause) for turn in turns] == [(PEER, False, "no heartbeat within the token time-out")]
+    assert [(turn.peer, turn.up, turn.cause) for turn in turns] == [
+        (PEER, False, "no heartbeat within the token time-out")
+    ]
     assert subject.heard_peers == ()
 
 

@@ -109,9 +109,6 @@ def test_silence_from_before_the_end_of_an_own_pause_does_not_count() -> None:
     assert lost(subject.judge(subject.awake_since + SHORTEST)) == [PEER]
 
 
-# ---- a cable without a switch ---------------------------------------------------------------------------------------
-
-
 def pair(*links: str) -> FailureDetector:
     return FailureDetector(engine_configuration(1, 2, links, 1000, token_min_ms=250))
 

@@ -17,7 +17,9 @@ from quorate.simulation.group_changes import ChangingCluster, agreed
 ME = NodeId(1)
 
 
-def configuration(nodes: tuple[int, ...] = (1, 2, 3), token_ms: int = 1000, epoch: int = 1, **networks: str) -> EngineConfiguration:
+def configuration(
+    nodes: tuple[int, ...] = (1, 2, 3), token_ms: int = 1000, epoch: int = 1, **networks: str
+) -> EngineConfiguration:
     links = {int(name[1:]): network for name, network in networks.items()} or {0: "blue"}
     return configuration_of(agreed(nodes, links, token_ms, epoch), ME)
 
@@ -40,9 +42,14 @@ def test_the_beat_is_the_faster_and_the_patience_the_longer_until_all_have_it(fo
     assert changeover.present == changeover.target
 
 
-@pytest.mark.parametrize(("former", "following", "meanwhile"), [(250, 400, 400), (400, 250, 400), (0, 250, 0), (250, 0, 0)])
+@pytest.mark.parametrize(
+    ("former", "following", "meanwhile"), [(250, 400, 400), (400, 250, 400), (0, 250, 0), (250, 0, 0)]
+)
 def test_the_token_adapts_meanwhile_only_as_far_as_both_allow(former: int, following: int, meanwhile: int) -> None:
-    first, second = (configuration_of(msgspec.structs.replace(configuration().agreed, token_min_ms=ms), ME) for ms in (former, following))
+    first, second = (
+        configuration_of(msgspec.structs.replace(configuration().agreed, token_min_ms=ms), ME)
+        for ms in (former, following)
+    )
     changeover = Changeover(first)
     changeover.begin(second, 0)
     assert not changeover.is_over and changeover.present.token_min_ms == meanwhile
@@ -136,7 +143,9 @@ def test_a_node_that_comes_back_with_older_settings_is_told_whom_it_does_not_kno
     cluster.start(3)
     cluster.run(5)
     news = {node: cluster.events[node][count:] for node, count in seen.items()}
-    assert not [event for told in news.values() for event in told if isinstance(event, group.ViewChanged)], "nobody is left for it"
+    assert not [event for told in news.values() for event in told if isinstance(event, group.ViewChanged)], (
+        "nobody is left for it"
+    )
     heard = [event.agreed for event in news[3] if isinstance(event, group.SettingsHeard)]
     assert heard and heard[0] == following
     cluster.nodes[3].request(group.Reconfigure(agreed=heard[0]))  # as its manager does

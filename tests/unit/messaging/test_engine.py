@@ -69,7 +69,9 @@ def test_nothing_happens_before_the_start() -> None:
 
 def test_a_single_node_cluster_serves_at_once_and_stores_its_counter_first() -> None:
     alone = EngineRig()
-    first = next(effect for effect in alone.effects if isinstance(effect, (StoreCounter, EngineReport)) and _is_view(effect))
+    first = next(
+        effect for effect in alone.effects if isinstance(effect, (StoreCounter, EngineReport)) and _is_view(effect)
+    )
     assert isinstance(first, StoreCounter) and first.value >= 501
     waited_for = [effect.is_used for effect in alone.effects if isinstance(effect, StoreCounter)]
     assert waited_for == [False, True], "early and beside all else, then, before a view counts on it, certainly"

@@ -20,7 +20,9 @@ def told(kinds: tuple[LinkKind, LinkKind]) -> list[tuple[int, group.Diagnosis]]:
     found: list[tuple[int, group.Diagnosis]] = []
     for number, kind in enumerate(kinds, start=1):
         chosen = engine_configuration(number, 2, ("lan",), 1000)
-        chosen = msgspec.structs.replace(chosen, links=tuple(msgspec.structs.replace(link, kind=kind) for link in chosen.links))
+        chosen = msgspec.structs.replace(
+            chosen, links=tuple(msgspec.structs.replace(link, kind=kind) for link in chosen.links)
+        )
         node = EngineNode(world, network, chosen)
         node.listener = lambda event, n=number: (  # type: ignore[misc]
             found.append((n, event)) if isinstance(event, group.Diagnosis) else None

@@ -18,7 +18,9 @@ from quorate.model.engine import wire
     st.integers(0, 2**128 - 1),
     st.integers(0, 2**48 - 1),
 )
-def test_a_header_is_the_same_after_packing(cluster: int, source: int, link: int, epoch: int, incarnation: int, sequence: int) -> None:
+def test_a_header_is_the_same_after_packing(
+    cluster: int, source: int, link: int, epoch: int, incarnation: int, sequence: int
+) -> None:
     header = wire.Header(
         cluster=cluster, source=source, link=link, key_epoch=epoch, incarnation=incarnation, sequence=sequence
     )

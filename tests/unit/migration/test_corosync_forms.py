@@ -109,7 +109,9 @@ def test_all_options_of_quorum() -> None:
 
 def test_what_means_nothing_is_left_out_and_told() -> None:
     assert "migration.two-node-of-many" in codes(take(three("two_node: 1")))
-    assert "migration.last-man-of-two" in codes(take(PLAIN.replace("two_node: 1", "two_node: 1\n last_man_standing: 1")))
+    assert "migration.last-man-of-two" in codes(
+        take(PLAIN.replace("two_node: 1", "two_node: 1\n last_man_standing: 1"))
+    )
 
 
 @pytest.mark.parametrize(
@@ -118,16 +120,25 @@ def test_what_means_nothing_is_left_out_and_told() -> None:
         # two_node gives way, but has switched wait_for_all on
         (
             PLAIN.replace("two_node: 1", "two_node: 1\n auto_tie_breaker: 1"),
-            (False, True, False, True), {"tie-of-two", "waits-by-two-node"},
+            (False, True, False, True),
+            {"tie-of-two", "waits-by-two-node"},
         ),
-        (PLAIN.replace("two_node: 1", "two_node: 1\n auto_tie_breaker: 1\n wait_for_all: 0"), (False, False, False, True), {"tie-of-two"}),
+        (
+            PLAIN.replace("two_node: 1", "two_node: 1\n auto_tie_breaker: 1\n wait_for_all: 0"),
+            (False, False, False, True),
+            {"tie-of-two"},
+        ),
         (PLAIN.replace("two_node: 1", "auto_tie_breaker: 1"), (False, False, False, True), set()),
         (three("two_node: 1"), (False, True, False, False), {"two-node-of-many", "waits-by-two-node"}),
         # an odd number of votes
         (three("auto_tie_breaker: 1"), (False, False, False, False), {"odd-tie"}),
         (three("auto_tie_breaker: 1\n wait_for_all: 1"), (False, True, False, True), set()),
         # a quorum device excludes both
-        (three("last_man_standing: 1\n auto_tie_breaker: 1\n device {\n votes: 1\n }"), (False,) * 4, {"not-with-device"}),
+        (
+            three("last_man_standing: 1\n auto_tie_breaker: 1\n device {\n votes: 1\n }"),
+            (False,) * 4,
+            {"not-with-device"},
+        ),
     ],
 )
 def test_of_options_that_exclude_each_other_the_one_counts_that_corosync_keeps(
@@ -140,12 +151,20 @@ def test_of_options_that_exclude_each_other_the_one_counts_that_corosync_keeps(
     assert codes(found) - others == {f"migration.{code}" for code in told}
 
 
-@pytest.mark.parametrize(("text", "two_node"), [(PLAIN.replace("two_node: 1", "DEVICE"), True), (three("DEVICE"), False)])
+@pytest.mark.parametrize(
+    ("text", "two_node"), [(PLAIN.replace("two_node: 1", "DEVICE"), True), (three("DEVICE"), False)]
+)
 def test_a_quorum_device_becomes_an_arbiter_to_be_set_up(text: str, two_node: bool) -> None:
-    device = "device {\n model: net\n net {\n host: q.example.net\n algorithm: ffsplit\n }\n heuristics {\n mode: on\n }\n }"
+    device = (
+        "device {\n model: net\n net {\n host: q.example.net\n algorithm: ffsplit\n }\n heuristics {\n mode: on\n }\n }"
+    )
     found = take(text.replace("DEVICE", device))
     assert found.settings.quorum.two_node is two_node and not found.settings.arbiters
-    until = "until then each node may go on once the other is fenced (two_node)" if two_node else "until then the nodes alone vote"
+    until = (
+        "until then each node may go on once the other is fenced (two_node)"
+        if two_node
+        else "until then the nodes alone vote"
+    )
     assert (
         "quorum.device: the quorum device on q.example.net does not vote here; in its place run a lock service there and take the "
         f"[[arbiters]] at the end of quorate.toml into use (docs/lock-service.md), {until}; its heuristics become an arbiter of "
@@ -162,7 +181,9 @@ def test_a_time_that_somebody_chose_is_kept() -> None:
 
 def test_names_that_hosts_have() -> None:
     """pcs and crmsh write them; older files have no `name` at all."""
-    text = PLAIN.replace("ring0_addr: 10.0.0.1", "ring0_addr: n1").replace("ring0_addr: 10.0.0.2", "ring0_addr: n2.example.net")
+    text = PLAIN.replace("ring0_addr: 10.0.0.1", "ring0_addr: n1").replace(
+        "ring0_addr: 10.0.0.2", "ring0_addr: n2.example.net"
+    )
     text = text.replace("name: n1\n", "").replace("        name: n2\n", "")
     assert addresses(take(text))[0] == {"n1": "10.0.0.1", "n2": "10.0.0.2"}
     assert [node.name for node in take(text, {"1": "n1", "2": "two"}).settings.nodes] == ["n1", "two"]
@@ -202,7 +223,9 @@ def test_corosync_1_with_members_in_the_interface() -> None:
     names = {"1084783175": "n1", "3232266824": "n2"}
     found = take(MULTICAST.replace("MEMBERS", members), names)
     assert addresses(found) == [{"n1": "192.168.122.71", "n2": "192.168.122.72"}]
-    assert found.settings.id_of("n2") == 3232266824 - (1 << 31) and "node n2: its id 3232266824 is greater" in said(found)
+    assert found.settings.id_of("n2") == 3232266824 - (1 << 31) and "node n2: its id 3232266824 is greater" in said(
+        found
+    )
 
 
 @pytest.mark.parametrize(
@@ -238,9 +261,17 @@ def problem_of(error: SaidError) -> Sentence:
 @pytest.mark.parametrize(
     ("text", "node", "said"),
     [
-        ("totem {\n}\n", "n1", "corosync.conf lists no nodes, and no CIB names them: name the CIB with --cib, or write a nodelist into it"),
+        (
+            "totem {\n}\n",
+            "n1",
+            "corosync.conf lists no nodes, and no CIB names them: name the CIB with --cib, or write a nodelist into it",
+        ),
         (PLAIN, "n9", "corosync.conf has no node n9; say which one this is with --node n1|n2"),
-        (PLAIN, "", "corosync.conf has no node with an address of this machine; say which one this is with --node n1|n2"),
+        (
+            PLAIN,
+            "",
+            "corosync.conf has no node with an address of this machine; say which one this is with --node n1|n2",
+        ),
     ],
 )
 def test_nodes_that_are_not_named_are_asked_for(text: str, node: str, said: str) -> None:
@@ -276,7 +307,9 @@ def test_a_ring_whose_addresses_are_not_known_is_named() -> None:
     assert "ring 1: is not taken over (10.1.0.0)" in said(found) and "migration.other-network" not in codes(found)
 
 
-@pytest.mark.parametrize("network", ["bindnetaddr: 10.7.0.0", "member {\n memberaddr: 10.7.0.1\n }\n member {\n memberaddr: 10.7.0.2\n }"])
+@pytest.mark.parametrize(
+    "network", ["bindnetaddr: 10.7.0.0", "member {\n memberaddr: 10.7.0.1\n }\n member {\n memberaddr: 10.7.0.2\n }"]
+)
 def test_an_address_that_is_not_the_rings_is_told(network: str) -> None:
     found = take(RINGS.replace("bindnetaddr: 10.0.0.0", network), {"1": "n1", "2": "n2"})
     assert "10.0.0.1 of n1 is perhaps not the address that Corosync uses (10.7.0." in said(found)

@@ -28,12 +28,17 @@ MEMBERS = (Member(name="n1", id=1, former_id="1", votes=1, addresses={}),)
 
 
 def document(schema: str = "pacemaker-2.0", defaults: str = "", **options: str) -> Cib:
-    return build.cib(options=options or OPTIONS, nodes=1, sections=defaults, header=build.VALIDATED | {"validate-with": schema})
+    return build.cib(
+        options=options or OPTIONS, nodes=1, sections=defaults, header=build.VALIDATED | {"validate-with": schema}
+    )
 
 
 def written(cib: Cib) -> dict[str, dict[str, str]]:
     return {
-        section: {p.get("name") or "": p.get("value") or "" for p in cib.configuration.iterfind(f"{section}/meta_attributes/nvpair")}
+        section: {
+            p.get("name") or "": p.get("value") or ""
+            for p in cib.configuration.iterfind(f"{section}/meta_attributes/nvpair")
+        }
         for section in MEANT
     }
 

@@ -69,10 +69,24 @@ class Place:
     def run(self, *words: str, node: str = "n1") -> Result:
         """In directories of its own: what quorate.toml names by default is this machine's."""
         own = self.directory / node
-        given = {"--corosync-conf": "corosync.conf", "--cib": "cib.xml"} if not {"--undo", "switch", "hold", "manage"} & set(words) else {}
-        files = [part for name, file in given.items() if name not in words for part in (name, str(self.directory / file))]
-        places = ["--config", str(own / "quorate.toml"), "--key-file", str(own / "key"), "--state-dir", str(own / "state"),
-                  "--run-dir", str(own / "run")]  # fmt: skip
+        given = (
+            {"--corosync-conf": "corosync.conf", "--cib": "cib.xml"}
+            if not {"--undo", "switch", "hold", "manage"} & set(words)
+            else {}
+        )
+        files = [
+            part for name, file in given.items() if name not in words for part in (name, str(self.directory / file))
+        ]
+        places = [
+            "--config",
+            str(own / "quorate.toml"),
+            "--key-file",
+            str(own / "key"),
+            "--state-dir",
+            str(own / "state"),
+            "--run-dir",
+            str(own / "run"),
+        ]
         return CliRunner().invoke(import_, [*words, *files, *places, "--node", node], standalone_mode=False)
 
     def settings(self, node: str = "n1") -> Settings:
@@ -114,7 +128,11 @@ def test_it_may_be_done_again_and_is_taken_back(place: Place) -> None:
     own.mkdir()
     (own / "quorate.toml").write_text("# mine\n")
     done = place.run()
-    assert done.return_value == 108 and "--force replaces that" in done.output and (own / "quorate.toml").read_text() == "# mine\n"
+    assert (
+        done.return_value == 108
+        and "--force replaces that" in done.output
+        and (own / "quorate.toml").read_text() == "# mine\n"
+    )
     assert place.run("--force").return_value == 0
     assert place.run().return_value == 0
     assert place.run("--undo").return_value == 0
@@ -195,25 +213,32 @@ def test_what_is_not_here_is_told() -> None:
     resources = cib.section("resources")
     assert resources is not None
     for kind in ('class="ocf" provider="pacemaker" type="remote"', 'class="stonith" type="external/ipmi"'):
-        resources.append(Cib.parse(f'<cib epoch="1" num_updates="0" admin_epoch="0"><configuration><crm_config/><nodes/><resources>'
-                                   f'<primitive id="r{len(resources)}" {kind}/></resources><constraints/></configuration><status/></cib>'
-                                   .encode()).configuration[2][0])  # fmt: skip
+        resources.append(
+            Cib.parse(
+                f'<cib epoch="1" num_updates="0" admin_epoch="0"><configuration><crm_config/><nodes/><resources>'
+                f'<primitive id="r{len(resources)}" {kind}/></resources><constraints/></configuration><status/></cib>'.encode()
+            ).configuration[2][0]
+        )
     role = '<acls><acl_role id="r"><acl_permission id="all-but" kind="deny" xpath="//nvpair/.."/></acl_role></acls>'
     cib.configuration.append(cib.configuration.makeelement("acls"))
     cib.configuration[-1].append(parse_fragment(role.encode())[0])
     said = "\n".join(str(each) for each in differences(cib, MEMBERS, 0))
     assert "all-but: '//nvpair/..' in an access list may take long" in said
     for what in (
-        "r2: remote nodes are served by `quorate remote`", "r3: stonith:external/ipmi is not run here",
-        "have-watchdog: SBD has no part here", "node n4: is in the configuration only",
-    ):  # fmt: skip
+        "r2: remote nodes are served by `quorate remote`",
+        "r3: stonith:external/ipmi is not run here",
+        "have-watchdog: SBD has no part here",
+        "node n4: is in the configuration only",
+    ):
         assert what in said
     first = first_cib(cib, MEMBERS, cluster="shop", version="1", engine="heartbeat")
     assert [node.get("uname") for node in first.configuration.iterfind("nodes/node")] == ["n1", "n2"]
     assert where_it_ran(first) == {"web": {"n1"}}
 
 
-def test_systemd_exchanges_the_units_and_a_failure_names_what_is_left(place: Place, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_systemd_exchanges_the_units_and_a_failure_names_what_is_left(
+    place: Place, monkeypatch: pytest.MonkeyPatch
+) -> None:
     assert place.run().return_value == 0
     done: list[str] = []
 
@@ -231,10 +256,15 @@ def test_systemd_exchanges_the_units_and_a_failure_names_what_is_left(place: Pla
     assert done == ["systemctl cat quorate", *commands]
     failed = place.run("switch", "--undo")
     assert failed.return_value == 1
-    assert "correct that, then: systemctl disable --now quorate; then: systemctl enable --now corosync pacemaker" in failed.output
+    assert (
+        "correct that, then: systemctl disable --now quorate; then: systemctl enable --now corosync pacemaker"
+        in failed.output
+    )
 
 
 @pytest.mark.parametrize("former", [{}, {"failover_time": "auto"}])
 def test_an_imported_cluster_keeps_its_time_for_a_clean_stop(former: dict[str, str]) -> None:
-    first = first_cib(running(("web", "n1"), count=2, **former), MEMBERS, cluster="shop", version="1", engine="heartbeat")
+    first = first_cib(
+        running(("web", "n1"), count=2, **former), MEMBERS, cluster="shop", version="1", engine="heartbeat"
+    )
     assert options_at(first, 0).failover_time_ms == "clean-stop"

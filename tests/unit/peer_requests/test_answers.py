@@ -39,7 +39,9 @@ def passed(run: Path, question: bytes) -> tuple[list[protocol.Request], bytes]:
 
 
 @pytest.mark.parametrize("kind", [protocol.AnswerGiven, protocol.AnswerQuery])
-def test_a_token_gets_there_without_the_name_of_a_user(tmp_path: Path, kind: type[protocol.AnswerGiven | protocol.AnswerQuery]) -> None:
+def test_a_token_gets_there_without_the_name_of_a_user(
+    tmp_path: Path, kind: type[protocol.AnswerGiven | protocol.AnswerQuery]
+) -> None:
     asked = kind(serial=3, token="t", user="root", groups=("haclient",), client="x")
     heard, said = passed(tmp_path, frame(protocol.encode(asked)))
     assert heard == [kind(serial=3, token="t", client="answers")]

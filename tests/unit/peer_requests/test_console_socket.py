@@ -26,17 +26,41 @@ from tests.unit.manager.test_arbitration_inputs import PERSON
 
 NEW = b'<primitive id="new" class="ocf" provider="heartbeat" type="anything"/>'
 ADDED = protocol.CibChange(
-    serial=1, request="x", kind="modify", section="resources", xml=b"<resources>%s</resources>" % NEW, allow_create=True, user="root"
+    serial=1,
+    request="x",
+    kind="modify",
+    section="resources",
+    xml=b"<resources>%s</resources>" % NEW,
+    allow_create=True,
+    user="root",
 )
 
 
 def token(user: str, scope: Scope) -> Token:
-    return Token(name=f"{user}-{scope}", user=user, scope=scope, sha256=token_hash(f"{user}-{scope}"), created_at=0, ends_at=9**12)
+    return Token(
+        name=f"{user}-{scope}",
+        user=user,
+        scope=scope,
+        sha256=token_hash(f"{user}-{scope}"),
+        created_at=0,
+        ends_at=9**12,
+    )
 
 
-BOOK = Book(key="k" * 64, url="https://n1:7480", tokens=tuple(token(*each) for each in (
-    ("root", "read"), ("root", "operate"), ("root", "configure"), ("guest", "configure"), ("mover", "operate"),
-)))  # fmt: skip
+BOOK = Book(
+    key="k" * 64,
+    url="https://n1:7480",
+    tokens=tuple(
+        token(*each)
+        for each in (
+            ("root", "read"),
+            ("root", "operate"),
+            ("root", "configure"),
+            ("guest", "configure"),
+            ("mover", "operate"),
+        )
+    ),
+)
 
 
 def proof(user: str, scope: Scope) -> str:
@@ -76,8 +100,12 @@ def test_the_console_itself_may_look_and_is_shown_no_secrets(tmp_path: Path) -> 
     standing = cluster(2)
 
     async def work(courier: Courier, found: LiveCluster) -> None:
-        for request in (ADDED, protocol.FenceAsked(serial=1, request="f", target="n2", action="off", user="root"),
-                        protocol.CibQuery(serial=1, user="root"), protocol.SettingsQuery(serial=1, user="root")):  # fmt: skip
+        for request in (
+            ADDED,
+            protocol.FenceAsked(serial=1, request="f", target="n2", action="off", user="root"),
+            protocol.CibQuery(serial=1, user="root"),
+            protocol.SettingsQuery(serial=1, user="root"),
+        ):
             answer = await courier.ask(request)
             assert isinstance(answer, protocol.Reply) and answer.rc == 4, request
         answer = await courier.ask(protocol.StatusQuery(serial=7))
@@ -100,8 +128,17 @@ def test_a_request_has_the_rights_of_who_has_proved_who_he_is(tmp_path: Path) ->
 
         epoch = standing.nodes.managers["n1"].state.cib.version.epoch
         change = b'<change operation="create" path="/cib/configuration/resources" position="2">%s</change>' % NEW
-        adding = protocol.CibChange(serial=1, request="p", kind="patch", xml=patch % (epoch, epoch + 1, change), user="root")
-        for whose in ("", "token nobody", "session x.y", proof("root", "read"), proof("root", "operate"), proof("guest", "configure")):
+        adding = protocol.CibChange(
+            serial=1, request="p", kind="patch", xml=patch % (epoch, epoch + 1, change), user="root"
+        )
+        for whose in (
+            "",
+            "token nobody",
+            "session x.y",
+            proof("root", "read"),
+            proof("root", "operate"),
+            proof("guest", "configure"),
+        ):
             assert await rc(whose, adding) == 4, whose
         every = protocol.AttributeSet(serial=1, request="a", name="standby", value=None, pattern=True)
         assert await rc(proof("root", "operate"), every) == 4
@@ -115,11 +152,25 @@ def test_a_request_has_the_rights_of_who_has_proved_who_he_is(tmp_path: Path) ->
 
 
 ACTS: tuple[Act, ...] = (
-    Standby(node="n2"), Standby(node="n2", on=False), Maintenance(), Maintenance(on=False), Maintenance(node="n2"),
-    Maintenance(node="n2", on=False), Maintenance(resource="web"), Maintenance(resource="web", on=False), Move(resource="web", node="n2"),
-    Clear(resource="web"), Move(resource="web", node="n2", minutes=5), Clear(resource="web"), Move(resource="web"), Clear(resource="web"),
-    Run(resource="web", on=False), Run(resource="web"), Cleanup(resource="db"), Cleanup(),
-)  # fmt: skip
+    Standby(node="n2"),
+    Standby(node="n2", on=False),
+    Maintenance(),
+    Maintenance(on=False),
+    Maintenance(node="n2"),
+    Maintenance(node="n2", on=False),
+    Maintenance(resource="web"),
+    Maintenance(resource="web", on=False),
+    Move(resource="web", node="n2"),
+    Clear(resource="web"),
+    Move(resource="web", node="n2", minutes=5),
+    Clear(resource="web"),
+    Move(resource="web"),
+    Clear(resource="web"),
+    Run(resource="web", on=False),
+    Run(resource="web"),
+    Cleanup(resource="db"),
+    Cleanup(),
+)
 
 
 def test_the_scope_operate_permits_each_act_and_nothing_else(tmp_path: Path) -> None:
@@ -131,7 +182,9 @@ def test_the_scope_operate_permits_each_act_and_nothing_else(tmp_path: Path) -> 
             assert (await found.do(visitor("root", "operate"), act)).request, act
         assert (await found.do(visitor("mover", "operate"), Move(resource="web", node="n2"))).request
         given = await found.configuration(visitor("root", "configure"))
-        operator = Visitor("root", "configure", proof=proof("root", "operate"))  # the console claims more than was proved
+        operator = Visitor(
+            "root", "configure", proof=proof("root", "operate")
+        )  # the console claims more than was proved
         for old, new in (
             (b'name="stonith-enabled" value="false"', b'name="stonith-enabled" value="true"'),
             (b'<acl_target id="guest">', b'<acl_target id="other">'),
@@ -157,10 +210,16 @@ def test_the_link_of_an_alert_gives_the_one_answer(tmp_path: Path) -> None:
         who = Visitor("", incident=incident.id, proof=f"session {courier.judge.begin_duty(given, incident.id).cookie}")
         other = Visitor("", incident=incident.id, proof=f"session {courier.judge.begin_duty(given, 'another').cookie}")
         assert (await found.incident(who, incident.id)).questions
-        for request in (protocol.TakeoverAsked(serial=1, request="t", node="n2", word="now"), ADDED, protocol.StatusQuery(serial=1)):
+        for request in (
+            protocol.TakeoverAsked(serial=1, request="t", node="n2", word="now"),
+            ADDED,
+            protocol.StatusQuery(serial=1),
+        ):
             answer = await courier.ask(visits.For(proof=who.proof, request=request))
             assert isinstance(answer, protocol.Reply) and answer.rc == 4
-        assert (await found.do(other, Answer(question=question.id, word="no"))).request, "it is about the node of the alert"
+        assert (await found.do(other, Answer(question=question.id, word="no"))).request, (
+            "it is about the node of the alert"
+        )
 
     run(standing, tmp_path, work)
 
@@ -172,7 +231,10 @@ def test_requests_of_one_user_take_no_places_of_another(tmp_path: Path, monkeypa
 
     async def work(courier: Courier, found: LiveCluster) -> None:
         wait = protocol.WaitIdle(serial=1, timeout_ms=600_000)
-        waiting = [asyncio.create_task(courier.ask(visits.For(proof=proof("guest", "configure"), request=wait))) for _ in range(2)]
+        waiting = [
+            asyncio.create_task(courier.ask(visits.For(proof=proof("guest", "configure"), request=wait)))
+            for _ in range(2)
+        ]
         while courier.porter._under_way["guest", protocol.WaitIdle] < 2:
             await asyncio.sleep(0.001)
         refused = await courier.ask(visits.For(proof=proof("guest", "configure"), request=wait))
@@ -187,16 +249,24 @@ def test_requests_of_one_user_take_no_places_of_another(tmp_path: Path, monkeypa
     run(standing, tmp_path, work)
 
 
-@pytest.mark.parametrize(("pair", "are_there"), [
-    (b'<nvpair id="e" name="enable-acl" value="true"/>', True), (b'<nvpair id="e" name="enable-acl" value="Yes"/>', True),
-    (b'<nvpair id="e" name="enable-acl" value="false"/>', False), (b'<nvpair id="e" name="enable-acl" value="maybe"/>', False),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("pair", "are_there"),
+    [
+        (b'<nvpair id="e" name="enable-acl" value="true"/>', True),
+        (b'<nvpair id="e" name="enable-acl" value="Yes"/>', True),
+        (b'<nvpair id="e" name="enable-acl" value="false"/>', False),
+        (b'<nvpair id="e" name="enable-acl" value="maybe"/>', False),
+    ],
+)
 def test_who_has_access_lists_is_known_without_the_other_options(pair: bytes, are_there: bool, tmp_path: Path) -> None:
     """A limited operator may have filled them with megabytes, and each request of a visitor asks for this."""
     standing = cluster(2)
     many = b"".join(b'<nvpair id="l-%d" name="batch-limit" value="1"/>' % number for number in range(500))
     standing.flush()
-    standing.change(b'<crm_config><cluster_property_set id="o">%s%s</cluster_property_set></crm_config>' % (pair, many), "crm_config")
+    standing.change(
+        b'<crm_config><cluster_property_set id="o">%s%s</cluster_property_set></crm_config>' % (pair, many),
+        "crm_config",
+    )
 
     async def work(courier: Courier, found: LiveCluster) -> None:
         told = await courier.ask(visits.Judge(proof=proof("guest", "configure")))

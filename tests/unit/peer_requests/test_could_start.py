@@ -30,10 +30,22 @@ DUMMY = """<group id="shop"><primitive id="goods" class="ocf" provider="heartbea
 
 def told() -> StatusReply:
     nodes = tuple(
-        NodeFacts(id=n, name=f"n{n}", in_view=True, manager=True, synced=True, boot_id="", feature_set="", votes=1, knows_drills=n < 3)
+        NodeFacts(
+            id=n,
+            name=f"n{n}",
+            in_view=True,
+            manager=True,
+            synced=True,
+            boot_id="",
+            feature_set="",
+            votes=1,
+            knows_drills=n < 3,
+        )
         for n in (1, 2, 3)
     )
-    return StatusReply(serial=1, cib=pair_cib(POWER, DUMMY, status=started("power")).serialize(), nodes=nodes, quorate=True)
+    return StatusReply(
+        serial=1, cib=pair_cib(POWER, DUMMY, status=started("power")).serialize(), nodes=nodes, quorate=True
+    )
 
 
 class Manager:
@@ -71,7 +83,9 @@ def test_a_node_tells_its_facts(worker: Worker) -> None:
     assert {fact.name: fact.value for fact in found["gone"].facts if fact.kind == "agent"} == {"ocf:NoSuchAgent": ""}
 
 
-def test_the_names_of_a_node_differ_by_nature_although_a_fence_device_has_them(worker: Worker, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_names_of_a_node_differ_by_nature_although_a_fence_device_has_them(
+    worker: Worker, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Both questions must take out the same."""
     looks: list[Look] = []
 
@@ -80,12 +94,20 @@ def test_the_names_of_a_node_differ_by_nature_although_a_fence_device_has_them(w
         return Readiness(node="n1")
 
     monkeypatch.setattr(readiness, "_looked", looked)
-    device = '<primitive id="power-1" class="stonith" type="fence_ipmilan"><instance_attributes id="p">' + "".join(
-        f'<nvpair id="p-{name}" name="{name}" value="{value}"/>' for name, value in (("pcmk_host_list", "n2"), ("ip", "127.0.0.2"))
-    ) + "</instance_attributes></primitive>"  # fmt: skip
+    device = (
+        '<primitive id="power-1" class="stonith" type="fence_ipmilan"><instance_attributes id="p">'
+        + "".join(
+            f'<nvpair id="p-{name}" name="{name}" value="{value}"/>'
+            for name, value in (("pcmk_host_list", "n2"), ("ip", "127.0.0.2"))
+        )
+        + "</instance_attributes></primitive>"
+    )
     reply = msgspec.structs.replace(told(), cib=pair_cib(device, DUMMY, status=started("power")).serialize())
     monkeypatch.setattr(Manager, "ask", lambda *_: reply)
-    for asked in (CouldStart(services=("goods",), salt=b"s"), CouldStart(services=(), salt=b"s", also={"goods": (("path", "/etc/x"),)})):
+    for asked in (
+        CouldStart(services=("goods",), salt=b"s"),
+        CouldStart(services=(), salt=b"s", also={"goods": (("path", "/etc/x"),)}),
+    ):
         assert worker.do(asked).problem == ""
     first, second = (look.marks for look in looks)
     assert first == second and "n2" in first and "127.0.0.2" not in first

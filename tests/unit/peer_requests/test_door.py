@@ -71,7 +71,11 @@ def be(monkeypatch: pytest.MonkeyPatch, uid: int, *, member: bool) -> None:
 def test_root_gets_a_link_for_everybody(node: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     be(monkeypatch, 0, member=False)
     done = opened(node, "--user", "nobody")
-    assert done.return_value == 0 and done.stdout.startswith("https://10.0.0.1:7480/enter?code=") and done.stdout.count("\n") == 1
+    assert (
+        done.return_value == 0
+        and done.stdout.startswith("https://10.0.0.1:7480/enter?code=")
+        and done.stdout.count("\n") == 1
+    )
     assert opened(node, "--user", "no-such-user").stderr == "There is no user no-such-user on this node\n"
     assert "for nobody" in done.stderr and "BA:78:16:BF" in done.stderr and "/authority.pem" in done.stderr
 
@@ -118,7 +122,10 @@ def test_half_questions_of_one_keep_no_other_out(node: Path, monkeypatch: pytest
 
     async def run() -> tuple[int, Result]:
         async with await asyncio.start_unix_server(made.connected, node / "door.sock"):
-            half = [await asyncio.open_unix_connection(node / "door.sock") for _ in range(2 * LOGIN.limits[CONNECTIONS].each)]
+            half = [
+                await asyncio.open_unix_connection(node / "door.sock")
+                for _ in range(2 * LOGIN.limits[CONNECTIONS].each)
+            ]
             for reader, _ in half[LOGIN.limits[CONNECTIONS].each :]:
                 assert await reader.read() == b"", "one too many of the same user"
             be(monkeypatch, 0, member=False)
@@ -140,7 +147,9 @@ def test_a_directory_that_hangs_holds_up_no_work_of_the_courier(node: Path, monk
 
     async def run() -> None:
         async with await asyncio.start_unix_server(made.connected, node / "door.sock"):
-            asking = [await asyncio.open_unix_connection(node / "door.sock") for _ in range(LOGIN.limits[CONNECTIONS].each)]
+            asking = [
+                await asyncio.open_unix_connection(node / "door.sock") for _ in range(LOGIN.limits[CONNECTIONS].each)
+            ]
             for _, writer in asking:
                 writer.write(frame(b"{}"))
             await asyncio.sleep(0.1)

@@ -51,8 +51,9 @@ def test_who_is_late_is_named_and_what_comes_afterwards_is_dropped(desk: OpenPee
     desk.begin("k", ("n1", "n2"))
     desk.arrived("n2", AnswerPiece(id="k", is_last=False, data=b"half"))
     assert {node: answer.problem for node, answer in desk.close("k").items()} == {
-        "n1": "it did not answer in time", "n2": "it did not answer in time",
-    }  # fmt: skip
+        "n1": "it did not answer in time",
+        "n2": "it did not answer in time",
+    }
     desk.arrived("n2", AnswerPiece(id="k", is_last=True, data=b"late"))
     desk.begin("k", ("n2",))
     assert not desk.is_complete("k")

@@ -22,10 +22,14 @@ def with_patterns(constraints: str, node: str = "n1") -> Cib:
         '<fencing-level id="g" target-pattern="^N[1-9]$" index="2" devices="e"/></fencing-topology>'
     )
     return build.cib(
-        build.primitive(NAME), constraints, options={"stonith-enabled": "false"}, sections=levels, header={},
+        build.primitive(NAME),
+        constraints,
+        options={"stonith-enabled": "false"},
+        sections=levels,
+        header={},
         nodes=f'<node id="1" uname="{node}">{build.parameters("i", **{"weight-b": 7})}</node>',
         status=f'<node_state id="1" uname="{node}" {build.ONLINE}/>',
-    )  # fmt: skip
+    )
 
 
 def test_in_a_location_constraint() -> None:
@@ -37,7 +41,9 @@ def test_in_a_location_constraint() -> None:
 
 def test_what_it_found_is_part_of_an_attributes_name() -> None:
     rule = '<rule id="r" score-attribute="weight-%1"><expression id="e" attribute="weight-%1" operation="eq" value="7"/></rule>'
-    ws = schedule(with_patterns(f'<rsc_location id="l" rsc-pattern="-([a-z])$">{rule}</rsc_location>').root, 0).working_set
+    ws = schedule(
+        with_patterns(f'<rsc_location id="l" rsc-pattern="-([a-z])$">{rule}</rsc_location>').root, 0
+    ).working_set
     assert ws is not None and [location.scores for location in ws.locations] == [{0: 7}]
 
 
@@ -45,7 +51,9 @@ def test_what_is_no_pattern_is_said_and_passed_over() -> None:
     found = with_patterns('<rsc_location id="l" rsc-pattern="(a" node="n1" score="5"/>')
     ws = unpack(found.root, 0)
     assert located_resources(ws, etree.fromstring('<rsc_location id="l" rsc-pattern="(a"/>')) == []
-    assert "'(a' is not a pattern (character 1: this ( is not closed)" in " ".join(m.text for m in schedule(found.root, 0).messages)
+    assert "'(a' is not a pattern (character 1: this ( is not closed)" in " ".join(
+        m.text for m in schedule(found.root, 0).messages
+    )
 
 
 def test_in_a_fencing_level() -> None:
@@ -59,4 +67,6 @@ def test_in_the_names_of_attributes() -> None:
     assert not status.delete_attributes(found, "n1", COSTLY)
     assert status.delete_attributes(found, "n1", "^a+-b$")
     assert not Selection(section="nodes", pattern=COSTLY).matches(NAME)
-    assert Selection(section="nodes", pattern="a+").matches(NAME) and not Selection(section="nodes", pattern="-b").matches(NAME)
+    assert Selection(section="nodes", pattern="a+").matches(NAME) and not Selection(
+        section="nodes", pattern="-b"
+    ).matches(NAME)

@@ -51,7 +51,11 @@ def test_case_and_the_beginning() -> None:
     ("pattern", "name", "held"),
     [
         ("^(vm|db)-([a-z]+)-(.*)$", "vm-web-12", ["vm-web-12", "vm", "web", "12", ""]),
-        ("(a|ab)(c|bcd)(d*)", "xabcd", ["abcd", "ab", "c", "d"]),  # POSIX: the parts are as long as they can be, from the left
+        (
+            "(a|ab)(c|bcd)(d*)",
+            "xabcd",
+            ["abcd", "ab", "c", "d"],
+        ),  # POSIX: the parts are as long as they can be, from the left
         ("x*(x*)", "xx", ["xx", ""]),
         ("b|abc|(a)", "abcb", ["abc", ""]),
         ("(a)?(b)?c", "bc", ["bc", "", "b"]),
@@ -106,15 +110,15 @@ def test_no_pattern_takes_long(pattern: str) -> None:
     assert time.process_time() - began < 5
 
 
-# ---- compared with Python's `re`, where both must agree --------------------------------------------------------------------
-
 atoms = st.sampled_from(["a", "b", "-", ".", "[ab]", "[^a]", "[a-b-]"])
 trees = st.recursive(
     atoms,
     lambda inner: st.one_of(
         st.lists(inner, min_size=1, max_size=3).map("".join),
         st.lists(inner, min_size=2, max_size=3).map(lambda parts: f"({'|'.join(parts)})"),
-        st.tuples(inner, st.sampled_from(["*", "+", "?", "{2}", "{1,2}", "{0,1}", "{1,}"])).map(lambda pair: f"({pair[0]}){pair[1]}"),
+        st.tuples(inner, st.sampled_from(["*", "+", "?", "{2}", "{1,2}", "{0,1}", "{1,}"])).map(
+            lambda pair: f"({pair[0]}){pair[1]}"
+        ),
     ),
     max_leaves=8,
 )
@@ -146,7 +150,9 @@ def test_groups_hold_what_they_do_in_re(groups: list[str], texts: list[str]) -> 
     ours, theirs = compiled(pattern).search(name), re.search(pattern, name)
     assert (ours is None) == (theirs is None)
     if ours is not None and theirs is not None:
-        assert [ours[number] for number in range(len(groups) + 1)] == [theirs[number] for number in range(len(groups) + 1)]
+        assert [ours[number] for number in range(len(groups) + 1)] == [
+            theirs[number] for number in range(len(groups) + 1)
+        ]
 
 
 def test_a_very_long_pattern_is_refused_before_it_is_parsed() -> None:

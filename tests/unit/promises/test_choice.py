@@ -9,7 +9,15 @@ from quorate.model.options.reading import read_options
 from quorate.model.promises import Promise, PromiseRecord, failover_ms, wait_ms
 from tests import build
 
-TIMING = Timing(token_ms=1_000, watchdog_ms=15_000, arbiters=(), stall_ms=10_000, grace_ms=3_000, engine="heartbeat", shares_quorum=False)
+TIMING = Timing(
+    token_ms=1_000,
+    watchdog_ms=15_000,
+    arbiters=(),
+    stall_ms=10_000,
+    grace_ms=3_000,
+    engine="heartbeat",
+    shares_quorum=False,
+)
 SLOW_STOP = build.primitive("db", build.operations(build.op("db", "stop", "0", timeout="120s")))
 
 
@@ -26,7 +34,11 @@ def test_a_new_cluster_fails_over_in_under_ten_seconds():
 
 @pytest.mark.parametrize("seconds", [7, 10, 30, 600])
 def test_the_failover_time_is_kept(seconds):
-    assert seconds * 1_000 - 10 <= failover_ms(promise_for(failover_time=f"{seconds}s").off_ms, TIMING.token_ms) <= seconds * 1_000
+    assert (
+        seconds * 1_000 - 10
+        <= failover_ms(promise_for(failover_time=f"{seconds}s").off_ms, TIMING.token_ms)
+        <= seconds * 1_000
+    )
 
 
 def test_a_failover_time_that_is_too_short_gives_the_shortest_promise_that_can_be_kept():
@@ -40,11 +52,16 @@ def test_a_configuration_without_the_option_keeps_its_time_for_a_clean_stop(choo
 
 
 def test_a_cluster_with_a_fence_device_keeps_its_time_for_a_clean_stop():
-    assert promise_for(SLOW_STOP + build.device("switch"), failover_time="auto", stonith_enabled="true").reason == "clean-stop"
+    assert (
+        promise_for(SLOW_STOP + build.device("switch"), failover_time="auto", stonith_enabled="true").reason
+        == "clean-stop"
+    )
 
 
 def test_the_watchdog_as_a_fence_device_resets_within_its_timeout_even_in_maintenance():
-    promise = promise_for(stonith_enabled="true", have_watchdog="true", stonith_watchdog_timeout="30s", maintenance_mode="true")
+    promise = promise_for(
+        stonith_enabled="true", have_watchdog="true", stonith_watchdog_timeout="30s", maintenance_mode="true"
+    )
     assert promise.resets_when_idle and 29_000 < wait_ms(promise.off_ms) <= 30_000
 
 
@@ -64,7 +81,14 @@ def test_a_node_that_may_keep_its_services_promises_nothing(options, settings, r
 
 
 def test_tables_are_merged_entry_by_entry():
-    old, new = (PromiseRecord(promise=Promise(off_ms=off_ms), version=version) for off_ms, version in ((7, (1, 9, 0)), (60, (2, 1, 0))))
+    old, new = (
+        PromiseRecord(promise=Promise(off_ms=off_ms), version=version)
+        for off_ms, version in ((7, (1, 9, 0)), (60, (2, 1, 0)))
+    )
     table = PromiseTable(records={"n1": old, "n2": new}, expired={"n1": (3, 1)})
-    table.merge(decode_table(PromiseTable(records={"n1": new, "n2": old, "n3": old}, expired={"n1": (2, 8)}, owed=new.promise).encode()))
+    table.merge(
+        decode_table(
+            PromiseTable(records={"n1": new, "n2": old, "n3": old}, expired={"n1": (2, 8)}, owed=new.promise).encode()
+        )
+    )
     assert table == PromiseTable(records={"n1": new, "n2": new, "n3": old}, expired={"n1": (3, 1)})

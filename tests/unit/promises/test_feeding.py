@@ -14,7 +14,9 @@ FIVE = VoteRule(votes=tuple((node, 1) for node in range(1, 6)), needed=3)
 
 
 def terms(**changes):
-    usual = FeederTerms(node_id=1, owed=SEVEN, requested=SEVEN, needs_watchdog=False, fresh_ms=2_000, is_serving=True, rules=(THREE,))
+    usual = FeederTerms(
+        node_id=1, owed=SEVEN, requested=SEVEN, needs_watchdog=False, fresh_ms=2_000, is_serving=True, rules=(THREE,)
+    )
     return msgspec.structs.replace(usual, **changes)
 
 
@@ -42,7 +44,11 @@ def pair_with_grant(asked_s, holder):
         ((THREE, FIVE), answers(n2=99, n4=70), 70),  # while the settings change, both electorates must answer
         ((THREE,), answers(manager_s=50, n2=99), 53),  # heartbeats do not renew a node whose manager is gone
         ((pair_with_grant(95, holder=1),), answers(n2=60), 95),
-        ((pair_with_grant(95, holder=2),), answers(n2=60), 60),  # another node's grant counts only while that node answers
+        (
+            (pair_with_grant(95, holder=2),),
+            answers(n2=60),
+            60,
+        ),  # another node's grant counts only while that node answers
         ((VoteRule(votes=((1, 1), (2, 1)), needed=2, tie_breaker=1),), answers(), 100),
         ((VoteRule(votes=((1, 1), (2, 1)), needed=2, tie_breaker=2),), answers(n2=60), 60),
         ((), answers(n2=99), 0),
@@ -83,7 +89,10 @@ def test_a_node_whose_renewal_is_late_does_not_take_on_a_shorter_promise():
 def test_the_report_says_how_much_of_the_promise_the_watchdog_allows():
     assert enforcer_at(100, terms(), answers(n2=100), reset_ms=30_000).report.enforced.off_ms == 32_000
     assert not enforcer_at(100, terms(), answers(n2=100), reset_ms=0).report.enforced.has_watchdog
-    assert enforcer_at(100, terms(owed=NOTHING, needs_watchdog=True), answers(n2=100), reset_ms=0).report.enforced == NOTHING
+    assert (
+        enforcer_at(100, terms(owed=NOTHING, needs_watchdog=True), answers(n2=100), reset_ms=0).report.enforced
+        == NOTHING
+    )
 
 
 @pytest.mark.parametrize(

@@ -22,7 +22,9 @@ WINDOW = 10 * SECOND
 def cib_with(voters: Voters | None) -> Cib:
     cib = Cib.empty(feature_set="3.16.1", cluster_name="c")
     if voters is not None:
-        assert guarded(cib, operation_of(change_of_voters(voters, node="n1", incarnation=1, at=0, client=CLIENT))).rc == 0
+        assert (
+            guarded(cib, operation_of(change_of_voters(voters, node="n1", incarnation=1, at=0, client=CLIENT))).rc == 0
+        )
     return cib
 
 
@@ -70,9 +72,7 @@ def test_whoever_knows_of_it_two_sides_never_both_have_quorum(survivors: tuple[s
     """Five become three, three become two. Each state of knowledge that the log allows: a step is begun only when the one before
     has been committed, by a majority of everything that counted then. Every split of the five into two sides, each of which
     counts by the newest that one of its members knows."""
-    chain: list[Voters | None] = [
-        None, *steps(survivors, NAMES, 1), *steps(survivors[:2], survivors, 3)
-    ]  # fmt: skip
+    chain: list[Voters | None] = [None, *steps(survivors, NAMES, 1), *steps(survivors[:2], survivors, 3)]
     has_quorum = {(n, side): quorate_fast(voters, side) for n, voters in enumerate(chain) for side, _ in SPLITS}
     checked = 0
     for last in range(1, len(chain)):
@@ -86,7 +86,12 @@ def test_whoever_knows_of_it_two_sides_never_both_have_quorum(survivors: tuple[s
             for one, other in SPLITS:
                 mine, theirs = max(map(knowledge.__getitem__, one)), max(map(knowledge.__getitem__, other))
                 checked += 1
-                assert not (has_quorum[mine, one] and has_quorum[theirs, other]), (chain[mine], one, chain[theirs], other)
+                assert not (has_quorum[mine, one] and has_quorum[theirs, other]), (
+                    chain[mine],
+                    one,
+                    chain[theirs],
+                    other,
+                )
     assert checked > 1000
 
 

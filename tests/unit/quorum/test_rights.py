@@ -13,7 +13,9 @@ from quorate.core.quorum.rights import POLICIES, Electorate, QuorumFacts, Standi
 PRESENT = (Presence.ONLINE, Presence.GRACED)
 
 
-def known(presences: dict[str, Presence], *, policy: str = "stop", seen_all: bool = True, synced: bool = True) -> QuorumFacts:
+def known(
+    presences: dict[str, Presence], *, policy: str = "stop", seen_all: bool = True, synced: bool = True
+) -> QuorumFacts:
     return QuorumFacts(presences=presences, seen_all=seen_all, synced=synced, writable=True, policy=policy)
 
 
@@ -84,7 +86,9 @@ def test_graced_node_counts_for_quorum_and_blocks_nothing():
 
 
 @pytest.mark.parametrize("size", [2, 3, 4, 5])
-@pytest.mark.parametrize("options", [{}, {"two_node": True}, {"arbiter_votes": 1}, {"arbiter_votes": 2}, {"tie_breakers": ("n1",)}])
+@pytest.mark.parametrize(
+    "options", [{}, {"two_node": True}, {"arbiter_votes": 1}, {"arbiter_votes": 2}, {"tie_breakers": ("n1",)}]
+)
 def test_who_shuts_out_the_others_is_right(size: int, options: dict[str, object]):
     """Whenever a side says so, the rest has no quorum, with the grants of all arbiters."""
     voters = Electorate(votes={f"n{i}": 1 for i in range(size)}, **options)  # type: ignore[arg-type]

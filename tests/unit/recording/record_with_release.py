@@ -34,9 +34,15 @@ except ImportError:  # the names in 8512d10f
     from quorate.simulation.cluster import SimulatedCluster as PlannedCluster
 
 OPTIONS = {
-    "none": {}, "lock": {}, "disk": {}, "witness": {}, "reference": {"addresses": "192.0.2.1"}, "command": {"command": "/bin/true"},
-    "delay": {"alarm_ms": "5000", "takeover_ms": "20000"}, "manual": {},
-}  # fmt: skip
+    "none": {},
+    "lock": {},
+    "disk": {},
+    "witness": {},
+    "reference": {"addresses": "192.0.2.1"},
+    "command": {"command": "/bin/true"},
+    "delay": {"alarm_ms": "5000", "takeover_ms": "20000"},
+    "manual": {},
+}
 VOTING = ("lock", "disk", "witness")
 EVENTS = 150
 WALL_NS = 1_800_000_000 * SECOND
@@ -47,12 +53,24 @@ def simulate(kind: str, has_watchdog: bool) -> Tapes:
     two_node = kind not in VOTING
     stonith = two_node or not has_watchdog
     RECIPES["case"] = Recipe(
-        name="case", text="", arbiters=arbiters, two_node=two_node, wait_for_all=two_node, stonith=stonith, watchdog=has_watchdog
+        name="case",
+        text="",
+        arbiters=arbiters,
+        two_node=two_node,
+        wait_for_all=two_node,
+        stonith=stonith,
+        watchdog=has_watchdog,
     )
     plan = SeedPlan(
-        size=2, trouble_ns=70 * SECOND, kinds=("partition", "power-cut"), in_order=True, two_node=two_node, policy="stop", stonith=stonith,
+        size=2,
+        trouble_ns=70 * SECOND,
+        kinds=("partition", "power-cut"),
+        in_order=True,
+        two_node=two_node,
+        policy="stop",
+        stonith=stonith,
         recipe="case",
-    )  # fmt: skip
+    )
     tapes = Tapes(every=10)
     play(PlannedCluster(1, plan, make_manager=tapes.make))
     return tapes
@@ -73,7 +91,13 @@ def record(tapes: Tapes) -> tuple[bytes, tuple[int, int], tuple[int, ...]]:
     for at, event, _effects in heard:
         manager.handle(event, at)
     opening = recording.Opening(
-        release=__version__, cluster="simulated", node=tape.configuration.node, boot_id="", at=began, wall_ns=WALL_NS, checkpoint=start
+        release=__version__,
+        cluster="simulated",
+        node=tape.configuration.node,
+        boot_id="",
+        at=began,
+        wall_ns=WALL_NS,
+        checkpoint=start,
     )
     frames, position, view = recording.Frames(), manager.state.position, manager.situation.view
     data = frames.begin(opening) + frames.frame(moments.encode(heard))

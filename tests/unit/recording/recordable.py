@@ -31,13 +31,17 @@ def reachable_classes(roots: Iterable[object]) -> set[type]:
             continue
         classes.add(cls)
         pending += cls.__subclasses__()
-        pending += [held for base in cls.__mro__ if base.__module__.startswith(PACKAGES) for held in _held_classes(base)]
+        pending += [
+            held for base in cls.__mro__ if base.__module__.startswith(PACKAGES) for held in _held_classes(base)
+        ]
     return {cls for cls in classes if not getattr(cls, "_is_protocol", False)}
 
 
 def _held_classes(cls: type) -> Iterator[type]:
     module = cls.__module__
-    yield from (value for value in _namespace(module).values() if isinstance(value, enum.EnumMeta))  # They pass for `int` or `str`.
+    yield from (
+        value for value in _namespace(module).values() if isinstance(value, enum.EnumMeta)
+    )  # They pass for `int` or `str`.
     definition = _definitions(module).get(cls.__name__)
     for statement in definition.body if definition is not None else ():
         if isinstance(statement, ast.AnnAssign) and "ClassVar" not in ast.unparse(statement.annotation):
@@ -51,15 +55,24 @@ def _held_classes(cls: type) -> Iterator[type]:
 
 
 def _targets(assignment: ast.Assign) -> list[ast.expr]:
-    return [element for target in assignment.targets for element in (target.elts if isinstance(target, ast.Tuple) else [target])]
+    return [
+        element
+        for target in assignment.targets
+        for element in (target.elts if isinstance(target, ast.Tuple) else [target])
+    ]
 
 
 def _assigned_classes(value: ast.expr, method: ast.FunctionDef, module: str) -> Iterator[type]:
     """Yield the classes that an expression names, directly or through the method's parameters and variables, or a method's result."""
     names = {node.id for node in ast.walk(value) if isinstance(node, ast.Name)}
-    sources = [value, *(node.annotation for node in ast.walk(method.args) if isinstance(node, ast.arg) and node.arg in names)]
+    sources = [
+        value,
+        *(node.annotation for node in ast.walk(method.args) if isinstance(node, ast.arg) and node.arg in names),
+    ]
     sources += [
-        node.value for node in ast.walk(method) if isinstance(node, ast.Assign) and names & set(map(ast.unparse, _targets(node)))
+        node.value
+        for node in ast.walk(method)
+        if isinstance(node, ast.Assign) and names & set(map(ast.unparse, _targets(node)))
     ]
     for source in filter(None, sources):
         yield from _named_classes(source, module)
@@ -122,8 +135,17 @@ def _definitions(module: str) -> dict[str, ast.ClassDef]:
 def _namespace(module: str) -> dict[str, object]:
     """Return the globals of a module, with those that it imports only for the type checker."""
     namespace = dict(vars(sys.modules[module]))
-    blocks = [node for node in _tree(module).body if isinstance(node, ast.If) and ast.unparse(node.test) == "TYPE_CHECKING"]
-    for statement in (statement for block in blocks for statement in block.body if isinstance(statement, ast.ImportFrom)):
-        source = importlib.util.resolve_name("." * statement.level + (statement.module or ""), sys.modules[module].__package__)
-        namespace |= {alias.asname or alias.name: getattr(importlib.import_module(source), alias.name, None) for alias in statement.names}
+    blocks = [
+        node for node in _tree(module).body if isinstance(node, ast.If) and ast.unparse(node.test) == "TYPE_CHECKING"
+    ]
+    for statement in (
+        statement for block in blocks for statement in block.body if isinstance(statement, ast.ImportFrom)
+    ):
+        source = importlib.util.resolve_name(
+            "." * statement.level + (statement.module or ""), sys.modules[module].__package__
+        )
+        namespace |= {
+            alias.asname or alias.name: getattr(importlib.import_module(source), alias.name, None)
+            for alias in statement.names
+        }
     return namespace

@@ -64,7 +64,9 @@ def test_an_unknown_tag_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.usefixtures("retired")
-@pytest.mark.parametrize("value", [Obsolete(), ObsoleteValue(), Obsolete().callback, (1, (ObsoleteValue(),)), Before(Obsolete())])
+@pytest.mark.parametrize(
+    "value", [Obsolete(), ObsoleteValue(), Obsolete().callback, (1, (ObsoleteValue(),)), Before(Obsolete())]
+)
 def test_an_attribute_with_a_retired_value_is_dropped(monkeypatch: pytest.MonkeyPatch, value: object) -> None:
     assert not hasattr(restore(record(monkeypatch, value)), "held")
 
@@ -94,7 +96,9 @@ def test_a_removed_attribute_is_dropped(monkeypatch: pytest.MonkeyPatch) -> None
 
 
 def test_an_added_attribute_is_computed_only_if_it_is_missing(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setitem(migrations.ADDED, "effective-token", {"token_ms": lambda _, manager: manager.configuration.token_ms + 1})
+    monkeypatch.setitem(
+        migrations.ADDED, "effective-token", {"token_ms": lambda _, manager: manager.configuration.token_ms + 1}
+    )
     manager = new_manager()
     token_ms = manager.effective_token.token_ms
     assert restore(checkpoint.taken(manager)).effective_token.token_ms == token_ms

@@ -74,7 +74,12 @@ def test_a_restored_part_has_exactly_the_attributes_of_today(name: str) -> None:
     pending, seen = [(restored, fresh)], set()
     while pending:
         old, new = pending.pop()
-        if type(old) is type(new) and type(new).__module__.startswith("quorate.core.") and hasattr(new, "__dict__") and id(new) not in seen:
+        if (
+            type(old) is type(new)
+            and type(new).__module__.startswith("quorate.core.")
+            and hasattr(new, "__dict__")
+            and id(new) not in seen
+        ):
             seen.add(id(new))
             assert set(dir(old)) == set(dir(new)), type(new).__name__
             pending += [(getattr(old, attribute), value) for attribute, value in vars(new).items()]
@@ -92,7 +97,10 @@ def test_a_fencing_of_8512d10f_keeps_its_fields() -> None:
 def test_an_old_checkpoint_can_be_written_again() -> None:
     """A report does this when it takes the secrets out."""
     opening, frames = opened(LOCK)
-    assert restore(checkpoint.taken(restore(opening.checkpoint))).state.position == restore(opening.checkpoint).state.position
+    assert (
+        restore(checkpoint.taken(restore(opening.checkpoint))).state.position
+        == restore(opening.checkpoint).state.position
+    )
     assert masked(opening.checkpoint, moments.decode(next(frames)), Marks()) is None
 
 

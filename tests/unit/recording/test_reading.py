@@ -23,7 +23,9 @@ from quorate.model.sentences import say
 from quorate.model.words import in_words
 
 NODES = (("n1", 1, 1), ("n2", 2, 1))
-STARTED = ev.Started(boot_id="b", incarnation=1, stored=ev.StoredState(promised=0, position=Position(0, 0), cib=None), wall=5)
+STARTED = ev.Started(
+    boot_id="b", incarnation=1, stored=ev.StoredState(promised=0, position=Position(0, 0), cib=None), wall=5
+)
 
 
 def manager() -> Manager:
@@ -75,13 +77,36 @@ def test_what_an_earlier_release_did_not_have_is_added(name: str):
 def test_an_entry_that_leaves_out_a_field_comes_back():
     said = say("reasons.late-why", why="no route to host")
     failed = FenceResult(
-        id="f", target="n2", boot_id="b", action="off", executor="n1", device="d", confirmed=False, reason=in_words(said), said=said
+        id="f",
+        target="n2",
+        boot_id="b",
+        action="off",
+        executor="n1",
+        device="d",
+        confirmed=False,
+        reason=in_words(said),
+        said=said,
     )
     assert read((failed, failed.took_ms)) == (failed, msgspec.UNSET)
 
 
 def test_plain_values_come_back():
-    values = [1, -5, 2**80, 1.5, "ä", b"x", None, True, (1,), (1, 2, 3, 4), {"a": {1, 2}}, frozenset({3}), deque([1], 5), OrderedDict(a=1)]
+    values = [
+        1,
+        -5,
+        2**80,
+        1.5,
+        "ä",
+        b"x",
+        None,
+        True,
+        (1,),
+        (1, 2, 3, 4),
+        {"a": {1, 2}},
+        frozenset({3}),
+        deque([1], 5),
+        OrderedDict(a=1),
+    ]
     assert read(values) == values
     assert read(Position(3, 4)) == Position(3, 4)
 

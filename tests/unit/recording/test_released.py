@@ -51,7 +51,9 @@ def test_a_released_manager_goes_on_from_the_midst_of_a_wait_with_equal_decision
     assert sum(map(len, released)) >= 20
     for number, (present, former) in enumerate(zip(decided, released, strict=True)):
         expected = CHANGED.get((wait, number), [decision for decision in former if decision != RENEWAL])
-        assert [decision for decision in present if decision not in (NEW_REPORT, RENEWAL)] == expected, f"event {number}"
+        assert [decision for decision in present if decision not in (NEW_REPORT, RENEWAL)] == expected, (
+            f"event {number}"
+        )
     assert sum(RENEWAL in decisions for decisions in decided) >= sum(RENEWAL in decisions for decisions in released)
 
 
@@ -62,7 +64,11 @@ def test_no_attribute_of_a_released_manager_is_left_under_a_former_name() -> Non
     def compare(old: object, new: object) -> None:
         assert vars(old).keys() == vars(new).keys(), type(new).__name__
         for name, value in vars(new).items():
-            if type(value).__module__.startswith("quorate.core.") and hasattr(value, "__dict__") and id(value) not in seen:
+            if (
+                type(value).__module__.startswith("quorate.core.")
+                and hasattr(value, "__dict__")
+                and id(value) not in seen
+            ):
                 seen.add(id(value))
                 compare(vars(old)[name], value)
 

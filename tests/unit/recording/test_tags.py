@@ -21,7 +21,9 @@ from quorate.model.settings import Settings
 
 from .recordable import reachable_classes
 
-STARTED = ev.Started(boot_id="b", incarnation=1, stored=ev.StoredState(promised=0, position=Position(0, 0), cib=None), wall=5)
+STARTED = ev.Started(
+    boot_id="b", incarnation=1, stored=ev.StoredState(promised=0, position=Position(0, 0), cib=None), wall=5
+)
 
 
 def new_manager() -> Manager:
@@ -42,7 +44,9 @@ def test_every_recordable_class_has_a_tag() -> None:
 def test_no_tag_is_used_twice() -> None:
     """A dict would keep the last of two equal keys silently, so the source is read."""
     tables = [node for node in ast.walk(ast.parse(inspect.getsource(tags))) if isinstance(node, ast.Dict)]
-    uses = Counter([*(key.value for table in tables for key in table.keys if isinstance(key, ast.Constant)), *migrations.RETIRED])
+    uses = Counter(
+        [*(key.value for table in tables for key in table.keys if isinstance(key, ast.Constant)), *migrations.RETIRED]
+    )
     assert uses.keys() >= tags.CLASSES.keys() | tags.METHODS.keys()
     assert [tag for tag, count in uses.items() if count > 1] == []
 
@@ -59,7 +63,9 @@ def test_tags_are_lowercase_words_and_a_method_names_its_owner() -> None:
 
 
 def test_every_released_tag_is_in_use_or_retired() -> None:
-    released = {tag for module in format_1.CLASS_TAGS.values() for tag in module.values()} | set(format_1.METHOD_TAGS.values())
+    released = {tag for module in format_1.CLASS_TAGS.values() for tag in module.values()} | set(
+        format_1.METHOD_TAGS.values()
+    )
     assert released - tags.CLASSES.keys() - tags.METHODS.keys() - migrations.RETIRED == set()
 
 

@@ -28,8 +28,12 @@ NESTED = '{"x":' + "[" * 3000
 EARLIER = Rules(feature_set="3.16.1", lineage_reached=True, later=9)
 
 
-def set_on_member(node: ManagerRig, name: str, value: str = "1000", *, private: bool = False, request: str = "") -> None:
-    asked = protocol.AttributeSet(serial=1, request=request or f"member-{name}-{value}", name=name, value=value, private=private)
+def set_on_member(
+    node: ManagerRig, name: str, value: str = "1000", *, private: bool = False, request: str = ""
+) -> None:
+    asked = protocol.AttributeSet(
+        serial=1, request=request or f"member-{name}-{value}", name=name, value=value, private=private
+    )
     assert node.ask(asked).rc == 0
 
 
@@ -105,7 +109,13 @@ def test_it_neither_stores_nor_deletes_an_attribute_of_the_cluster(node: Manager
     assert ask(node, attribute("^colour", "far", pattern=True)).rc == 0
 
 
-NEEDED_IDS = ("quorate-update-update-emptied", "cli-ban-web-on-n1", "nodes-1", "nodes-1-standby", "cib-bootstrap-options-maintenance-mode")
+NEEDED_IDS = (
+    "quorate-update-update-emptied",
+    "cli-ban-web-on-n1",
+    "nodes-1",
+    "nodes-1-standby",
+    "cib-bootstrap-options-maintenance-mode",
+)
 
 
 @pytest.mark.parametrize("taken", [*sorted(guard.OWN), *NEEDED_IDS])

@@ -17,14 +17,28 @@ from quorate.model.files.authkey import AuthKeyError
 
 def action(operation: str, node: str = "box-0") -> RunAgent:
     return RunAgent(
-        key="k", resource="box-podman-0", agent_class="ocf", provider="heartbeat", agent="podman", operation=operation, interval_ms=0,
-        timeout_ms=1, parameters={}, meta={"bundle_node": node},
-    )  # fmt: skip
+        key="k",
+        resource="box-podman-0",
+        agent_class="ocf",
+        provider="heartbeat",
+        agent="podman",
+        operation=operation,
+        interval_ms=0,
+        timeout_ms=1,
+        parameters={},
+        meta={"bundle_node": node},
+    )
 
 
 def test_the_key_is_there_from_the_start_to_the_stop_and_only_root_reads_it(tmp_path: Path) -> None:
     file = tmp_path / "keys/box-0.key"
-    for operation, is_there in (("monitor", False), ("start", True), ("monitor", True), ("stop", False), ("stop", False)):
+    for operation, is_there in (
+        ("monitor", False),
+        ("start", True),
+        ("monitor", True),
+        ("stop", False),
+        ("stop", False),
+    ):
         bundle_keys.prepare(action(operation), lambda resource, node: f"of {node}", file.parent)
         assert file.exists() is is_there
         assert not is_there or (file.read_text(), file.stat().st_mode & 0o777) == ("of box-0", 0o600)
@@ -39,7 +53,9 @@ def test_without_a_key_the_start_says_why(tmp_path: Path) -> None:
     def none(resource: str, node: str) -> str:
         raise AuthKeyError("/etc/quorate/authkey", "is missing")
 
-    with pytest.raises(bundle_keys.NoBundleKey, match=r"cannot be given its key .*box-0\.key: /etc/quorate/authkey: is missing"):
+    with pytest.raises(
+        bundle_keys.NoBundleKey, match=r"cannot be given its key .*box-0\.key: /etc/quorate/authkey: is missing"
+    ):
         bundle_keys.prepare(action("start"), none, tmp_path)
 
 
@@ -70,5 +86,10 @@ def test_process_one_collects_orphans_and_each_container_is_another_boot() -> No
     inside = ["unshare", "--pid", "--fork", "--mount-proc", "--kill-child"]
     if subprocess.run([*inside, "true"], capture_output=True, check=False).returncode:
         pytest.skip("needs root, for a namespace of processes")
-    runs = [subprocess.run([*inside, sys.executable, "-Pc", FIRST], capture_output=True, text=True, timeout=120, check=False) for _ in "ab"]
+    runs = [
+        subprocess.run(
+            [*inside, sys.executable, "-Pc", FIRST], capture_output=True, text=True, timeout=120, check=False
+        )
+        for _ in "ab"
+    ]
     assert [each.returncode for each in runs] == [5, 5] and runs[0].stdout != runs[1].stdout, runs

@@ -61,7 +61,11 @@ class World:
             return found
 
     def messages(self, kind: type) -> list[Any]:
-        return [each.message for each in self.heard if isinstance(each, events.RemoteHeard) and isinstance(each.message, kind)]
+        return [
+            each.message
+            for each in self.heard
+            if isinstance(each, events.RemoteHeard) and isinstance(each.message, kind)
+        ]
 
     async def connect(self) -> None:
         for call in range(1, 200):
@@ -80,9 +84,20 @@ class World:
 
 def monitor() -> ActionRequest:
     return ActionRequest(
-        key="1:1:7:u", node="far", executor="n1", resource="x", agent_class="ocf", provider="none", agent="none",
-        operation="monitor", interval_ms=0, timeout_ms=60_000, target_rc=7, parameters={}, meta={},
-    )  # fmt: skip
+        key="1:1:7:u",
+        node="far",
+        executor="n1",
+        resource="x",
+        agent_class="ocf",
+        provider="none",
+        agent="none",
+        operation="monitor",
+        interval_ms=0,
+        timeout_ms=60_000,
+        target_rc=7,
+        parameters={},
+        meta={},
+    )
 
 
 def played(place: Path, case: Callable[[World], Coroutine[Any, Any, None]]) -> None:
@@ -235,9 +250,20 @@ def test_secrets_go_there_before_the_action_that_needs_them(tmp_path: Path) -> N
         SecretStore(tmp_path / "secrets").keep([Secret(resource="x", parameter="password", value="hush", changed_at=1)])
         await world.connect()
         request = ActionRequest(
-            key="1:1:0:u", node="far", executor="n1", resource="x", agent_class="ocf", provider="none", agent="none",
-            operation="start", interval_ms=0, timeout_ms=60_000, target_rc=0, parameters={"password": MARK}, meta={},
-        )  # fmt: skip
+            key="1:1:0:u",
+            node="far",
+            executor="n1",
+            resource="x",
+            agent_class="ocf",
+            provider="none",
+            agent="none",
+            operation="start",
+            interval_ms=0,
+            timeout_ms=60_000,
+            target_rc=0,
+            parameters={"password": MARK},
+            meta={},
+        )
         world.say(remote.Committed(entry=request))
         (outcome,) = await world.until(lambda: world.messages(remote.ActionOutcome))
         assert "hush" not in repr(outcome)

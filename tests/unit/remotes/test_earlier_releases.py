@@ -21,7 +21,13 @@ RELEASED = bytes.fromhex(Path(__file__).with_name("result-f90bde2e.hex").read_te
 def test_a_result_without_an_event_is_encoded_as_by_earlier_releases() -> None:
     envelope = entries.decode(RELEASED)
     result = envelope.message
-    assert (result.resource, result.operation, result.rc, result.reason, result.event) == ("db", "monitor", 7, "gone", msgspec.UNSET)
+    assert (result.resource, result.operation, result.rc, result.reason, result.event) == (
+        "db",
+        "monitor",
+        7,
+        "gone",
+        msgspec.UNSET,
+    )
     assert entries.encode(envelope.view, result) == RELEASED
 
 

@@ -45,9 +45,20 @@ def on_node(node: str, name: str, more: str = "") -> bytes:
 
 def result(resource: str, operation: str, executor: str, key: str = "k") -> entries.ActionResult:
     return entries.ActionResult(
-        key=key, node="far", executor=executor, resource=resource, agent_class="ocf", provider="heartbeat", agent="pgsql",
-        operation=operation, interval_ms=0, rc=0, status=0, call_id=9, reason="",
-    )  # fmt: skip
+        key=key,
+        node="far",
+        executor=executor,
+        resource=resource,
+        agent_class="ocf",
+        provider="heartbeat",
+        agent="pgsql",
+        operation=operation,
+        interval_ms=0,
+        rc=0,
+        status=0,
+        call_id=9,
+        reason="",
+    )
 
 
 @pytest.fixture
@@ -80,7 +91,11 @@ def attribute(name: str, on: str, **more: Any) -> protocol.AttributeSet:
         change(2, on_node("n2", "db-data-status", 'uname="n2"'), section="nodes"),
         change(2, on_node("1", "standby"), section="nodes"),
         change(2, on_node("1", "db-backup-status"), section="nodes"),
-        change(2, b'<status><node_state id="1" uname="n1"><lrm id="1"><lrm_resources/></lrm></node_state></status>', section="status"),
+        change(
+            2,
+            b'<status><node_state id="1" uname="n1"><lrm id="1"><lrm_resources/></lrm></node_state></status>',
+            section="status",
+        ),
         protocol.CibChange(serial=1, request="e", kind="erase"),
         protocol.CibChange(serial=1, request="d", kind="delete", xpath="//primitive[@id='power']"),
         protocol.CibChange(serial=1, request="d", kind="delete", section="resources", xml=b'<primitive id="power"/>'),
@@ -95,12 +110,22 @@ def attribute(name: str, on: str, **more: Any) -> protocol.AttributeSet:
         protocol.ClearHistory(serial=1, request="c", node="n1", resource=None),
         protocol.ResourceFail(serial=1, request="f", node="n1", resource="web"),
         protocol.Metadata(serial=1, agent="stonith:fence_ipmilan"),
-        change(2, on_node("far", "colour", 'uname="far" type="member"'), section="nodes"),  # it would be given fence devices to run
+        change(
+            2, on_node("far", "colour", 'uname="far" type="member"'), section="nodes"
+        ),  # it would be given fence devices to run
         change(2, on_node("9", "colour", 'uname="far" type="remote"'), section="nodes"),
-        change(2, b'<nodes><node id="far" uname="far" type="remote"><instance_attributes id="p"><nvpair id-ref="pw" name="shown"/>'
-               b"</instance_attributes></node></nodes>", section="nodes"),
-        change(2, b'<nodes><node id="far" uname="far" type="remote"><instance_attributes id="f"><rule id="r"><expression id="e" '
-               b'attribute="a" operation="defined"/></rule></instance_attributes></node></nodes>', section="nodes"),
+        change(
+            2,
+            b'<nodes><node id="far" uname="far" type="remote"><instance_attributes id="p"><nvpair id-ref="pw" name="shown"/>'
+            b"</instance_attributes></node></nodes>",
+            section="nodes",
+        ),
+        change(
+            2,
+            b'<nodes><node id="far" uname="far" type="remote"><instance_attributes id="f"><rule id="r"><expression id="e" '
+            b'attribute="a" operation="defined"/></rule></instance_attributes></node></nodes>',
+            section="nodes",
+        ),
     ],
 )
 def test_it_changes_nothing_of_others(node: ManagerRig, request_: protocol.Request) -> None:
@@ -149,13 +174,18 @@ def test_a_trusted_one_may_change_all(node: ManagerRig, at: str, resource: str) 
     refused = ask(node, change(2, NEW, section="resources"), at)
     assert f"attribute of {resource}" in refused.message
     trusted = f'<resources><primitive id="{resource}"><meta_attributes id="t">{pair("t", rights.TRUSTED, "true")}'
-    assert node.ask(change(3, f"{trusted}</meta_attributes></primitive></resources>".encode(), section="resources")).rc == 0
+    assert (
+        node.ask(change(3, f"{trusted}</meta_attributes></primitive></resources>".encode(), section="resources")).rc
+        == 0
+    )
     assert ask(node, change(4, NEW, section="resources"), at).rc == 0
     assert b"s3cret" in ask(node, protocol.CibQuery(serial=1), at).data
 
 
 def test_all_are_trusted_by_the_defaults_of_resources(node: ManagerRig) -> None:
-    defaults = f'<rsc_defaults><meta_attributes id="t">{pair("t", rights.TRUSTED, "yes")}</meta_attributes></rsc_defaults>'
+    defaults = (
+        f'<rsc_defaults><meta_attributes id="t">{pair("t", rights.TRUSTED, "yes")}</meta_attributes></rsc_defaults>'
+    )
     assert node.ask(change(3, defaults.encode(), section="rsc_defaults")).rc == 0
     assert ask(node, change(4, NEW, section="resources"), "inside").rc == 0
 
@@ -163,9 +193,20 @@ def test_all_are_trusted_by_the_defaults_of_resources(node: ManagerRig) -> None:
 def test_it_does_not_say_how_actions_of_other_nodes_have_ended(node: ManagerRig) -> None:
     def action(node: str, resource: str = "web") -> entries.ActionRequest:
         return entries.ActionRequest(
-            key="k", node=node, executor="n1", resource=resource, agent_class="ocf", provider="heartbeat", agent="nginx", operation="stop",
-            interval_ms=0, timeout_ms=1, target_rc=0, parameters={}, meta={},
-        )  # fmt: skip
+            key="k",
+            node=node,
+            executor="n1",
+            resource=resource,
+            agent_class="ocf",
+            provider="heartbeat",
+            agent="nginx",
+            operation="stop",
+            interval_ms=0,
+            timeout_ms=1,
+            target_rc=0,
+            parameters={},
+            meta={},
+        )
 
     cib, said = node.manager.state.cib, result("web", "stop", "far")
     assert not rights.counts(cib, {"k": action("n2")}, "far", said)
@@ -178,10 +219,14 @@ def test_it_is_given_no_secrets_by_saying_that_a_service_runs_there(node: Manage
     cib = node.manager.state.cib
     assert rights.counts(cib, {}, "far", result("db:1", "monitor", "far"))
     assert not rights.counts(cib, {}, "far", result("web", "start", "far"))  # never looked for there
-    assert not rights.counts(cib, {}, "far", msgspec.structs.replace(result("db:0", "start", "far"), agent_class="stonith"))
+    assert not rights.counts(
+        cib, {}, "far", msgspec.structs.replace(result("db:0", "start", "far"), agent_class="stonith")
+    )
 
 
-@pytest.mark.parametrize("odd", [{"changed_at": 2**64 - 1}, {"rc": -5}, {"digest": "x" * rights.BYTES_MAX}, {"call_id": 1 << 62}])
+@pytest.mark.parametrize(
+    "odd", [{"changed_at": 2**64 - 1}, {"rc": -5}, {"digest": "x" * rights.BYTES_MAX}, {"call_id": 1 << 62}]
+)
 def test_results_with_which_nobody_can_calculate_do_not_count(node: ManagerRig, odd: dict[str, Any]) -> None:
     said = result("db:0", "monitor", "far")
     assert rights.counts(node.manager.state.cib, {}, "far", said)
@@ -215,9 +260,20 @@ def test_it_does_not_fill_the_memory_of_the_members(node: ManagerRig) -> None:
 def test_an_agent_that_is_just_starting_writes_for_its_service_and_one_that_probes_does_not(node: ManagerRig) -> None:
     for serial, (operation, rc) in enumerate((("monitor", 4), ("start", 0)), start=2):
         request = entries.ActionRequest(
-            key=f"{serial}:1:0:u", node="far", executor="n1", resource="web", agent_class="ocf", provider="heartbeat", agent="nginx",
-            operation=operation, interval_ms=0, timeout_ms=1, target_rc=0, parameters={}, meta={},
-        )  # fmt: skip
+            key=f"{serial}:1:0:u",
+            node="far",
+            executor="n1",
+            resource="web",
+            agent_class="ocf",
+            provider="heartbeat",
+            agent="nginx",
+            operation=operation,
+            interval_ms=0,
+            timeout_ms=1,
+            target_rc=0,
+            parameters={},
+            meta={},
+        )
         status.record_pending(node.manager.state.cib, request)
         assert ask(node, attribute("master-web", "n1")).rc == rc
 

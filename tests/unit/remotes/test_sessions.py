@@ -200,7 +200,9 @@ def test_a_former_host_that_comes_back_does_not_take_it_away() -> None:
 
 def test_nothing_begins_there_without_the_right_to_it() -> None:
     near, far = connected()
-    near.give(situation(msgspec.structs.replace(ALL, take_over=False, keep=False, why=(("take-over", "unsettled:n2"),))))
+    near.give(
+        situation(msgspec.structs.replace(ALL, take_over=False, keep=False, why=(("take-over", "unsettled:n2"),)))
+    )
     near.ask("start", "1:1:0:u")
     assert far.begun == [] and near.results() == [("web", "start", RC_REFUSED, 4)]
 

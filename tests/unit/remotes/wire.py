@@ -21,7 +21,16 @@ NOTHING = ev.StoredState(promised=0, position=entries.Position(0, 0), cib=None)
 
 def situation(rights: ev.Rights = ALL) -> ev.Situation:
     return ev.Situation(
-        view=None, synced=True, node="n1", dc="n1", online=("n1",), graced=(), absent=(), rights=rights, boot_ids=(), incarnation=1
+        view=None,
+        synced=True,
+        node="n1",
+        dc="n1",
+        online=("n1",),
+        graced=(),
+        absent=(),
+        rights=rights,
+        boot_ids=(),
+        incarnation=1,
     )
 
 
@@ -41,7 +50,11 @@ class Far:
     def start(self, boot_id: str, run: str) -> None:
         self.node = RemoteNode("far", boot_id, run)
         self.agents.clear()
-        self.do(self.node.handle(ev.Started(boot_id=boot_id, incarnation=0, stored=NOTHING, wall=1_000, facts=self.facts), self.now))
+        self.do(
+            self.node.handle(
+                ev.Started(boot_id=boot_id, incarnation=0, stored=NOTHING, wall=1_000, facts=self.facts), self.now
+            )
+        )
 
     def do(self, outs: Sequence[NodeOut]) -> None:
         for out in outs:
@@ -158,22 +171,41 @@ class Near:
             self.now = self.far.now = self.now + SECOND
             self.give(ev.TimerFired(name="remotes-far"))
 
-    # ---- what the cluster asks for ----------------------------------------------------------------------------------
-
     def connection(self, operation: str, key: str, interval_ms: int = 0) -> ev.AgentExited | None:
         """An action of the resource; None while its answer waits."""
         run = fx.RunAgent(
-            key=key, resource="far", agent_class="ocf", provider="pacemaker", agent="remote", operation=operation,
-            interval_ms=interval_ms, timeout_ms=30_000, parameters={"server": "10.0.0.9"}, meta={},
-        )  # fmt: skip
+            key=key,
+            resource="far",
+            agent_class="ocf",
+            provider="pacemaker",
+            agent="remote",
+            operation=operation,
+            interval_ms=interval_ms,
+            timeout_ms=30_000,
+            parameters={"server": "10.0.0.9"},
+            meta={},
+        )
         self.do(self.hosts.run(run, self.now))
         return self.exited.get(key)
 
-    def ask(self, operation: str, key: str, interval_ms: int = 0, resource: str = "web", p: str = "", kind: str = "ocf") -> None:
+    def ask(
+        self, operation: str, key: str, interval_ms: int = 0, resource: str = "web", p: str = "", kind: str = "ocf"
+    ) -> None:
         request = entries.ActionRequest(
-            key=key, node="far", executor=self.name, resource=resource, agent_class=kind, provider="p", agent="d", operation=operation,
-            interval_ms=interval_ms, timeout_ms=20_000, target_rc=0, parameters={"p": p} if p else {}, meta={},
-        )  # fmt: skip
+            key=key,
+            node="far",
+            executor=self.name,
+            resource=resource,
+            agent_class=kind,
+            provider="p",
+            agent="d",
+            operation=operation,
+            interval_ms=interval_ms,
+            timeout_ms=20_000,
+            target_rc=0,
+            parameters={"p": p} if p else {},
+            meta={},
+        )
         self.give(ev.Committed(entry=request, view_index=1, mine=False))
 
     def results(self) -> list[tuple[str, str, int, int]]:

@@ -152,8 +152,15 @@ def change(number: int, *, forced: bool = False, **other: Any) -> entries.Change
     """A configuration change: one cluster option, or what `other` makes of it."""
     xml = f'<cluster_property_set id="cib-bootstrap-options"><nvpair id="o{number}" name="o{number}" value="1"/></cluster_property_set>'
     asked = entries.Change(
-        request=f"r{number}", origin="n1", client="test", user="root", kind="modify", section="crm_config",
+        request=f"r{number}",
+        origin="n1",
+        client="test",
+        user="root",
+        kind="modify",
+        section="crm_config",
         xml=xml.encode(),
-        allow_create=True, forced=forced, at=1_700_000_000,
-    )  # fmt: skip
+        allow_create=True,
+        forced=forced,
+        at=1_700_000_000,
+    )
     return msgspec.structs.replace(asked, **other) if other else asked

@@ -43,12 +43,32 @@ GONE = say("reasons.gone")
 
 def fence(bus: Bus, id: str) -> None:
     request = entries.FenceRequest(
-        id=id, target="n3", boot_id="boot-n3-1", action="reboot", origin="n1", client="controller", executor="n1", devices=("power",),
-        timeout_ms=1_000, delay_ms=0, cause="the node is gone without a word", at=1, said=GONE,
-    )  # fmt: skip
+        id=id,
+        target="n3",
+        boot_id="boot-n3-1",
+        action="reboot",
+        origin="n1",
+        client="controller",
+        executor="n1",
+        devices=("power",),
+        timeout_ms=1_000,
+        delay_ms=0,
+        cause="the node is gone without a word",
+        at=1,
+        said=GONE,
+    )
     result = entries.FenceResult(
-        id=id, target="n3", boot_id="boot-n3-1", action="reboot", executor="n1", device="power", confirmed=True, at=2, took_ms=400,
-        reason="timed out", said=say("reasons.late"),
+        id=id,
+        target="n3",
+        boot_id="boot-n3-1",
+        action="reboot",
+        executor="n1",
+        device="power",
+        confirmed=True,
+        at=2,
+        took_ms=400,
+        reason="timed out",
+        said=say("reasons.late"),
     )
     for entry in (request, result):
         bus.submit("n1", entry)

@@ -104,7 +104,9 @@ def test_only_a_planned_replacement_keeps_it_and_only_where_all_members_do(
         ("start", ("ip",), True),  # it may have been promoted there since
     ],
 )
-def test_what_the_node_did_while_nobody_heard_it_is_looked_for(known: str, active: tuple[str, ...], is_alone: bool) -> None:
+def test_what_the_node_did_while_nobody_heard_it_is_looked_for(
+    known: str, active: tuple[str, ...], is_alone: bool
+) -> None:
     """Without a group it stops what it runs, and by some policies it serves on alone."""
     bus = Bus(3)
     bus.views(bus.names)

@@ -39,9 +39,16 @@ def cluster(fencing: bool = True) -> ReplicatedState:
 def done(state: ReplicatedState, operation: str, rc: int = 0, target: int = 0, **more: Any) -> None:
     """Asked for on n2, and ended with this code."""
     common: dict[str, Any] = {
-        "key": f"{len(state.cib.serialize())}:7:{target}:{UUID}", "node": "n2", "executor": "n2", "resource": "ip",
-        "agent_class": "ocf", "provider": "heartbeat", "agent": "Dummy", "operation": operation, "interval_ms": 0,
-    } | more  # fmt: skip
+        "key": f"{len(state.cib.serialize())}:7:{target}:{UUID}",
+        "node": "n2",
+        "executor": "n2",
+        "resource": "ip",
+        "agent_class": "ocf",
+        "provider": "heartbeat",
+        "agent": "Dummy",
+        "operation": operation,
+        "interval_ms": 0,
+    } | more
     apply_entry(state, entries.ActionRequest(timeout_ms=20_000, target_rc=target, parameters={}, **common), RULES)
     number = 1 + max((int(each.get("call-id")) for each in state.cib.status.iter("lrm_rsc_op")), default=0)
     apply_entry(state, entries.ActionResult(rc=rc, status=0, call_id=number, reason="", **common), RULES)
@@ -50,7 +57,12 @@ def done(state: ReplicatedState, operation: str, rc: int = 0, target: int = 0, *
 def tasks(state: ReplicatedState) -> set[tuple[str, str | None]]:
     """Of the next transition, without what concerns the fence device."""
     graph = schedule(state.cib.root, 2_000).graph
-    return {(action.operation, action.node) for synapse in graph.synapses for action in synapse.actions if action.resource != "power"}
+    return {
+        (action.operation, action.node)
+        for synapse in graph.synapses
+        for action in synapse.actions
+        if action.resource != "power"
+    }
 
 
 @pytest.mark.parametrize(
@@ -79,9 +91,19 @@ def test_a_clean_departure_proves_only_what_was_emptied(operations: list[tuple[s
 def test_an_operation_under_way_is_remembered() -> None:
     state = cluster()
     request = entries.ActionRequest(
-        key=f"1:7:0:{UUID}", node="n2", executor="n2", resource="ip", agent_class="ocf", provider="heartbeat", agent="Dummy",
-        operation="start", interval_ms=0, timeout_ms=20_000, target_rc=0, parameters={},
-    )  # fmt: skip
+        key=f"1:7:0:{UUID}",
+        node="n2",
+        executor="n2",
+        resource="ip",
+        agent_class="ocf",
+        provider="heartbeat",
+        agent="Dummy",
+        operation="start",
+        interval_ms=0,
+        timeout_ms=20_000,
+        target_rc=0,
+        parameters={},
+    )
     apply_entry(state, request, RULES)
     settle(state, "n2", Presence.LEFT)
     assert state.presence("n2") is Presence.HOLDING
@@ -96,9 +118,19 @@ def test_a_question_that_was_not_heard_any_more_holds_nothing(ran: bool) -> None
         done(state, "start")
         apply_entry(state, entries.HistoryCleared(request="q", node="n2", resource="ip", failures_only=False), RULES)
     probe = entries.ActionRequest(
-        key=f"1:7:7:{UUID}", node="n2", executor="n2", resource="ip", agent_class="ocf", provider="heartbeat", agent="Dummy",
-        operation="monitor", interval_ms=0, timeout_ms=20_000, target_rc=7, parameters={},
-    )  # fmt: skip
+        key=f"1:7:7:{UUID}",
+        node="n2",
+        executor="n2",
+        resource="ip",
+        agent_class="ocf",
+        provider="heartbeat",
+        agent="Dummy",
+        operation="monitor",
+        interval_ms=0,
+        timeout_ms=20_000,
+        target_rc=7,
+        parameters={},
+    )
     apply_entry(state, probe, RULES)
     settle(state, "n2", Presence.LEFT)
     assert state.presence("n2") is (Presence.HOLDING if ran else Presence.LEFT)
@@ -127,7 +159,9 @@ def test_without_fencing_it_starts_nowhere_until_that_is_settled() -> None:
 @pytest.mark.parametrize("failures_only", [True, False])
 def test_no_cleanup_forgets_it(node: str | None, failures_only: bool) -> None:
     state = left_with_a_service()
-    apply_entry(state, entries.HistoryCleared(request="q", node=node, resource=None, failures_only=failures_only), RULES)
+    apply_entry(
+        state, entries.HistoryCleared(request="q", node=node, resource=None, failures_only=failures_only), RULES
+    )
     assert held(state.cib, "n2") == ("ip",)
 
 
@@ -167,9 +201,13 @@ def test_to_delete_a_primitive_leaves_the_instances_that_bear_its_name() -> None
     for name in ("s", "s:0", "s:1"):
         done(state, "start", resource=name)
     done(state, "stop", resource="s")
-    apply_entry(state, entries.HistoryCleared(request="q", node="n2", resource="s", failcounts=False, exact=True), RULES)
+    apply_entry(
+        state, entries.HistoryCleared(request="q", node="n2", resource="s", failcounts=False, exact=True), RULES
+    )
     assert held(state.cib, "n2") == ("s:0", "s:1")
-    apply_entry(state, entries.HistoryCleared(request="r", node="n2", resource="s"), RULES)  # an operator's refresh means all
+    apply_entry(
+        state, entries.HistoryCleared(request="r", node="n2", resource="s"), RULES
+    )  # an operator's refresh means all
     assert {("monitor", "n2")} <= tasks(state)
     for name in ("s:0", "s:1"):
         done(state, "monitor", 7, 7, resource=name)
@@ -204,7 +242,9 @@ def old(state: ReplicatedState) -> set[str]:
 
 @pytest.mark.parametrize("clearing", CLEARINGS.values(), ids=CLEARINGS)
 @pytest.mark.parametrize("last", [("start", 0), ("stop", 1)])
-def test_what_was_deleted_while_it_ran_is_looked_for_before_it_is_forgotten(last: tuple[str, int], clearing: dict[str, Any]) -> None:
+def test_what_was_deleted_while_it_ran_is_looked_for_before_it_is_forgotten(
+    last: tuple[str, int], clearing: dict[str, Any]
+) -> None:
     state = with_a_deleted_one(("start", 0), last)
     apply_entry(state, entries.HistoryCleared(**{"request": "q", "node": None, **clearing}), RULES)
     assert held(state.cib, "n2") == ("old",)
@@ -244,9 +284,19 @@ def test_it_is_looked_for_once_and_then_stopped() -> None:
     apply_entry(state, entries.HistoryCleared(request="q", node=None, resource=None), RULES)
     assert old(state) == {"monitor"}
     request = entries.ActionRequest(
-        key=f"1:8:7:{UUID}", node="n2", executor="n2", resource="old", agent_class="ocf", provider="heartbeat", agent="Dummy",
-        operation="monitor", interval_ms=0, timeout_ms=20_000, target_rc=7, parameters={},
-    )  # fmt: skip
+        key=f"1:8:7:{UUID}",
+        node="n2",
+        executor="n2",
+        resource="old",
+        agent_class="ocf",
+        provider="heartbeat",
+        agent="Dummy",
+        operation="monitor",
+        interval_ms=0,
+        timeout_ms=20_000,
+        target_rc=7,
+        parameters={},
+    )
     apply_entry(state, request, RULES)
     assert old(state) == {"monitor"}, "the same one, which is under way: nothing else happens to it"
     state.pending.clear()
@@ -258,9 +308,19 @@ def test_a_stop_that_nobody_knows_the_end_of_is_no_reason_to_forget() -> None:
     """The manager of the node died with it, and what was deleted is looked for by nobody else."""
     state = with_a_deleted_one(("start", 0), maintenance=False)
     request = entries.ActionRequest(
-        key=f"1:8:0:{UUID}", node="n2", executor="n2", resource="old", agent_class="ocf", provider="heartbeat", agent="Dummy",
-        operation="stop", interval_ms=0, timeout_ms=20_000, target_rc=0, parameters={},
-    )  # fmt: skip
+        key=f"1:8:0:{UUID}",
+        node="n2",
+        executor="n2",
+        resource="old",
+        agent_class="ocf",
+        provider="heartbeat",
+        agent="Dummy",
+        operation="stop",
+        interval_ms=0,
+        timeout_ms=20_000,
+        target_rc=0,
+        parameters={},
+    )
     apply_entry(state, request, RULES)
     forget_what_is_probed(state.cib, "n2")
     drop_requests(state, "n2", keep=())
@@ -272,7 +332,9 @@ def test_what_is_deleted_before_the_probe_has_found_it_is_looked_for_all_the_sam
     state = cluster()
     done(state, "start")
     forget_what_is_probed(state.cib, "n2")
-    state.cib = Cib.parse(state.cib.serialize().replace(b'<primitive id="ip" class="ocf" provider="heartbeat" type="Dummy"/>', b""))
+    state.cib = Cib.parse(
+        state.cib.serialize().replace(b'<primitive id="ip" class="ocf" provider="heartbeat" type="Dummy"/>', b"")
+    )
     assert held(state.cib, "n2") == ("ip",)
     assert ("monitor", "n2") in tasks(state)
 
@@ -289,11 +351,18 @@ def test_a_new_manager_remembers_what_no_probe_would_find() -> None:
 
 
 @pytest.mark.parametrize(
-    ("option", "node", "alone"), [("", "", ()), ("true", "", ("ip",)), ("", "true", ("ip",))], ids=["managed", "cluster", "node"]
+    ("option", "node", "alone"),
+    [("", "", ()), ("true", "", ("ip",)), ("", "true", ("ip",))],
+    ids=["managed", "cluster", "node"],
 )
 def test_what_is_left_alone_by_the_configuration(option: str, node: str, alone: tuple[str, ...]) -> None:
     """Also by a manager that has no status yet."""
-    text = CIB.replace(b'<nvpair id="o-s"', b'<nvpair id="o-m" name="maintenance-mode" value="%s"/><nvpair id="o-s"' % option.encode())
-    inner = b'<instance_attributes id="m"><nvpair id="m-m" name="maintenance" value="%s"/></instance_attributes>' % node.encode()
+    text = CIB.replace(
+        b'<nvpair id="o-s"', b'<nvpair id="o-m" name="maintenance-mode" value="%s"/><nvpair id="o-s"' % option.encode()
+    )
+    inner = (
+        b'<instance_attributes id="m"><nvpair id="m-m" name="maintenance" value="%s"/></instance_attributes>'
+        % node.encode()
+    )
     text = text.replace(b'<node id="2" uname="n2"/>', b'<node id="2" uname="n2">%s</node>' % inner)
     assert left_alone(Cib.parse(text).root, 2_000, "n2", ["ip"]) == alone

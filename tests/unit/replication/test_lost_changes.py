@@ -19,8 +19,10 @@ def started_again(bus: Bus, name: str) -> Member:
     after = bus.boot(name, before.id, incarnation=2)
     state = after.replica.state
     state.cib, state.position, state.lineages = (
-        before.replica.state.cib, before.replica.state.position, before.replica.state.lineages,
-    )  # fmt: skip
+        before.replica.state.cib,
+        before.replica.state.position,
+        before.replica.state.lineages,
+    )
     after.replica._saving.promised = before.replica.promised
     return after
 

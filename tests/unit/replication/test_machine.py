@@ -127,11 +127,20 @@ def test_two_nodes_cut_apart_write_only_after_the_other_is_settled():
     bus.submit(
         "n1",
         entries.FenceRequest(
-            id="f1", target="n2", boot_id="boot-n2-1", action="off", origin="n1", client="dc", executor="n1",
+            id="f1",
+            target="n2",
+            boot_id="boot-n2-1",
+            action="off",
+            origin="n1",
+            client="dc",
+            executor="n1",
             devices=("d",),
-            timeout_ms=1, delay_ms=0, cause="lost", at=1,
+            timeout_ms=1,
+            delay_ms=0,
+            cause="lost",
+            at=1,
         ),
-    )  # fmt: skip
+    )
     bus.submit(
         "n1",
         entries.FenceResult(
@@ -150,11 +159,20 @@ def test_a_fenced_boot_says_nothing_of_the_next():
     bus.submit(
         "n1",
         entries.FenceRequest(
-            id="f1", target="n2", boot_id="boot-n2-1", action="off", origin="n1", client="dc", executor="n1",
+            id="f1",
+            target="n2",
+            boot_id="boot-n2-1",
+            action="off",
+            origin="n1",
+            client="dc",
+            executor="n1",
             devices=("d",),
-            timeout_ms=1, delay_ms=0, cause="lost", at=1,
+            timeout_ms=1,
+            delay_ms=0,
+            cause="lost",
+            at=1,
         ),
-    )  # fmt: skip
+    )
     bus.run()
     bus.boot("n2", 2, incarnation=2, boot_id="boot-n2-2")
     bus.views(bus.names)
@@ -243,17 +261,32 @@ def settled_down(bus: Bus, by: str, target: str, action: str = "off") -> None:
     bus.submit(
         by,
         entries.FenceRequest(
-            id=f"f-{target}", target=target, boot_id=f"boot-{target}-1", action=action, origin=by, client="dc", executor=by,
-            devices=("d",), timeout_ms=1, delay_ms=0, cause="lost", at=1,
+            id=f"f-{target}",
+            target=target,
+            boot_id=f"boot-{target}-1",
+            action=action,
+            origin=by,
+            client="dc",
+            executor=by,
+            devices=("d",),
+            timeout_ms=1,
+            delay_ms=0,
+            cause="lost",
+            at=1,
         ),
-    )  # fmt: skip
+    )
     bus.submit(
         by,
         entries.FenceResult(
-            id=f"f-{target}", target=target, boot_id=f"boot-{target}-1", action=action, executor=by, device="d",
+            id=f"f-{target}",
+            target=target,
+            boot_id=f"boot-{target}-1",
+            action=action,
+            executor=by,
+            device="d",
             confirmed=True,
         ),
-    )  # fmt: skip
+    )
     bus.run()
 
 
@@ -265,7 +298,9 @@ def test_a_rebooted_node_may_be_up_on_the_side_of_one_that_is_lost_later(policy:
     """Seed 6995: with the policy ignore both sides of a cut served, each holding the other's rebooted node for off."""
     bus = Bus(4)
     bus.views(bus.names)
-    xml = f'<cluster_property_set id="o"><nvpair id="p" name="no-quorum-policy" value="{policy}"/></cluster_property_set>'
+    xml = (
+        f'<cluster_property_set id="o"><nvpair id="p" name="no-quorum-policy" value="{policy}"/></cluster_property_set>'
+    )
     bus.submit("n1", change(1, xml=xml.encode()))
     bus.run()
     bus.views(["n1", "n2", "n3"])
@@ -308,10 +343,20 @@ def test_a_fencing_of_a_node_never_seen_says_nothing_once_it_is_here():
     bus.submit(
         "n1",
         entries.FenceRequest(
-            id="f", target="n3", boot_id="", action="reboot", origin="n1", client="dc", executor="n1",
-            devices=("d",), timeout_ms=1, delay_ms=0, cause="never seen", at=1,
+            id="f",
+            target="n3",
+            boot_id="",
+            action="reboot",
+            origin="n1",
+            client="dc",
+            executor="n1",
+            devices=("d",),
+            timeout_ms=1,
+            delay_ms=0,
+            cause="never seen",
+            at=1,
         ),
-    )  # fmt: skip
+    )
     bus.run()
     bus.members["n1"].replica._running = lambda: ("fence:f",)
     bus.views(bus.names)
@@ -320,7 +365,7 @@ def test_a_fencing_of_a_node_never_seen_says_nothing_once_it_is_here():
         entries.FenceResult(
             id="f", target="n3", boot_id="", action="reboot", executor="n1", device="d", confirmed=True
         ),
-    )  # fmt: skip
+    )
     bus.run()
     for member in bus.members.values():
         assert member.replica.state.presence("n3") is Presence.ONLINE
@@ -576,7 +621,9 @@ def test_a_manager_that_was_restarted_knows_its_fork():
     assert len(told) == 1 and told[0].fields["forked"].startswith("n1 by root at ")
 
 
-@pytest.mark.parametrize(("boot_id", "kept"), [("boot-n2-1", {"pingd": "100", "fail-count-a#start_0": "INFINITY"}), ("another", {})])
+@pytest.mark.parametrize(
+    ("boot_id", "kept"), [("boot-n2-1", {"pingd": "100", "fail-count-a#start_0": "INFINITY"}), ("another", {})]
+)
 def test_what_is_said_of_a_node_outlives_its_manager_but_not_its_boot(boot_id: str, kept: dict[str, str]):
     """Else a service that needs the attribute would move away from a node whose manager was started again."""
     bus = Bus(3)
@@ -637,13 +684,16 @@ def test_what_a_view_decided_and_could_not_send_is_void_with_it():
     assert replica.submit(decided) == replica.submit(told) == replica.submit(forced) == []
     view = group.View(id=ViewId(99, 1), nodes=(1, 2), members=(1, 2), transitional=(1, 2))
     lost = [each for each in replica.handle_engine(group.ViewChanged(view=view), 0) if isinstance(each, ev.EntryLost)]
-    assert [each.entry for each in lost] == [decided, forced], "who may force it with quorum may not make a fork of it without"
+    assert [each.entry for each in lost] == [decided, forced], (
+        "who may force it with quorum may not make a fork of it without"
+    )
     assert replica._outbox.waiting == [told]
 
 
 _DIGITS = b"9" * 5_000
 _ODD_PLACE = (
-    '<diff format="2"><change operation="create" path="/cib/configuration/nodes" position="²"><node id="7" uname="q"/></change></diff>'
+    '<diff format="2"><change operation="create" path="/cib/configuration/nodes" '
+    'position="²"><node id="7" uname="q"/></change></diff>'
 )
 
 
@@ -653,13 +703,17 @@ _ODD_PLACE = (
         change(1, kind="create", xpath="//comment()", xml=b'<nvpair id="q" name="a" value="1"/>'),
         change(1, kind="delete", xpath="//a\x01"),
         change(1, client="\x01"),
-        change(1, xml=b'<cluster_property_set id="s"><nvpair id="a" name="a" value="value+=%s"/></cluster_property_set>' % _DIGITS),
+        change(
+            1,
+            xml=b'<cluster_property_set id="s"><nvpair id="a" name="a" value="value+=%s"/></cluster_property_set>'
+            % _DIGITS,
+        ),
         change(1, kind="patch", xml=_ODD_PLACE.encode()),
         change(1, kind="patch", xml=b'<diff format="2"><version><target epoch="2147483647"/></version></diff>'),
         entries.AttributeUpdate(request="1", node="n1", name="f", value="+=" + "9" * 5_000),
         entries.AttributeUpdate(request="1", node="n1\x01", name="f", value="1"),
     ],
-)  # fmt: skip
+)
 def test_no_entry_ends_the_managers(odd: entries.Entry):
     bus = Bus(3)
     bus.views(bus.names)

@@ -43,10 +43,20 @@ class Cluster:
         self.calls += 1
         key = f"{self.calls}:7:{target}:fa2abf77-44e2-40bb-895d-e60b4c6a7e42"
         request = entries.ActionRequest(
-            key=key, node=node, executor=node, resource="vm", agent_class="ocf", provider="heartbeat", agent="Dummy",
-            operation=operation, interval_ms=0, timeout_ms=20_000, target_rc=target, parameters={},
+            key=key,
+            node=node,
+            executor=node,
+            resource="vm",
+            agent_class="ocf",
+            provider="heartbeat",
+            agent="Dummy",
+            operation=operation,
+            interval_ms=0,
+            timeout_ms=20_000,
+            target_rc=target,
+            parameters={},
             meta=self.move if "migrate" in operation else {},
-        )  # fmt: skip
+        )
         apply_entry(self.state, request, RULES)
         return key
 
@@ -57,10 +67,23 @@ class Cluster:
     def ended(self, key: str, operation: str, node: str, *, rc: int = 0) -> None:
         ends = self.move if "migrate" in operation else {}
         result = entries.ActionResult(
-            key=key, node=node, executor=node, resource="vm", agent_class="ocf", provider="heartbeat", agent="Dummy",
-            operation=operation, interval_ms=0, rc=rc, status=0, call_id=self.calls, reason="", started_at=1_000,
-            digest=operation_digest({}, interval_ms=0), **ends,
-        )  # fmt: skip
+            key=key,
+            node=node,
+            executor=node,
+            resource="vm",
+            agent_class="ocf",
+            provider="heartbeat",
+            agent="Dummy",
+            operation=operation,
+            interval_ms=0,
+            rc=rc,
+            status=0,
+            call_id=self.calls,
+            reason="",
+            started_at=1_000,
+            digest=operation_digest({}, interval_ms=0),
+            **ends,
+        )
         apply_entry(self.state, result, RULES)
 
     def migrates(self, source: str, target: str) -> None:
@@ -146,7 +169,10 @@ def test_a_probe_that_began_before_the_guest_was_let_go_is_no_word_of_its_arriva
     assert held(cluster.state.cib, "n2") == ("vm",)
     assert "start" not in {operation for operation, _ in cluster.tasks()} and ("monitor", "n2") in cluster.tasks()
     cluster.did("monitor", "n2", target=7)
-    assert {("stop", "n1"), ("stop", "n2")} <= cluster.tasks()  # nobody completes the move: it starts anew, once it has ended at both ends
+    assert {
+        ("stop", "n1"),
+        ("stop", "n2"),
+    } <= cluster.tasks()  # nobody completes the move: it starts anew, once it has ended at both ends
 
 
 def test_a_refused_migration_moves_nothing() -> None:

@@ -22,7 +22,10 @@ NOW = 1_700_000_000
 TIMEOUT = (1, 2)  # rc and status
 ERROR = (1, 0)
 FENCING = ("stonith-n1-reboot", "n1")
-AGENTS: dict[str, tuple[str, str | None, str]] = {"power": ("stonith", None, "fence_x"), "far": ("ocf", "pacemaker", "remote")}
+AGENTS: dict[str, tuple[str, str | None, str]] = {
+    "power": ("stonith", None, "fence_x"),
+    "far": ("ocf", "pacemaker", "remote"),
+}
 SVC = '<primitive id="svc" class="ocf" provider="p" type="d"/>'
 STICKY = '<meta_attributes id="r"><nvpair id="r-s" name="resource-stickiness" value="100"/></meta_attributes>'
 
@@ -34,14 +37,20 @@ def service(name: str) -> str:
 class Cluster:
     """n1 has just booted; the others have been there for long."""
 
-    def __init__(self, resources: str = SVC, constraints: str = "", *, rules: Rules = RULES, fencing: bool = True) -> None:
+    def __init__(
+        self, resources: str = SVC, constraints: str = "", *, rules: Rules = RULES, fencing: bool = True
+    ) -> None:
         device = '<primitive id="power" class="stonith" type="fence_x"/>' if fencing else ""
-        self.state = ReplicatedState(cib=Cib.parse(f"""<cib admin_epoch="0" epoch="1" num_updates="0" validate-with="pacemaker-3.9"
+        self.state = ReplicatedState(
+            cib=Cib.parse(
+                f"""<cib admin_epoch="0" epoch="1" num_updates="0" validate-with="pacemaker-3.9"
             crm_feature_set="3.16.1" have-quorum="1" dc-uuid="2"><configuration><crm_config><cluster_property_set id="o">
             <nvpair id="o-s" name="stonith-enabled" value="{str(fencing).lower()}"/><nvpair id="o-v" name="dc-version" value="quorate-1"/>
             </cluster_property_set></crm_config><nodes><node id="1" uname="n1"/><node id="2" uname="n2"/><node id="3" uname="n3"/></nodes>
             <resources>{resources}{device}</resources><constraints>{constraints}</constraints><rsc_defaults>{STICKY}</rsc_defaults>
-            </configuration><status/></cib>""".encode()))
+            </configuration><status/></cib>""".encode()
+            )
+        )
         self.rules = rules
         self.calls = 0
         self.at = NOW - 1_000
@@ -61,26 +70,56 @@ class Cluster:
         key = f"{self.calls}:7:{target}:fa2abf77-44e2-40bb-895d-e60b4c6a7e42"
         agent_class, provider, agent = AGENTS.get(resource, ("ocf", "p", "d"))
         request = entries.ActionRequest(
-            key=key, node=node, executor="n2" if node == "far" else node, resource=resource, agent_class=agent_class, provider=provider,
-            agent=agent, operation=operation, interval_ms=0, timeout_ms=20_000, target_rc=target, parameters={},
-        )  # fmt: skip
+            key=key,
+            node=node,
+            executor="n2" if node == "far" else node,
+            resource=resource,
+            agent_class=agent_class,
+            provider=provider,
+            agent=agent,
+            operation=operation,
+            interval_ms=0,
+            timeout_ms=20_000,
+            target_rc=target,
+            parameters={},
+        )
         apply_entry(self.state, request, self.rules)
         return key
 
     def ended(self, key: str, rc: int = 0, status: int = 0) -> None:
         request = self.state.pending[key]
         self.at += 1
-        apply_entry(self.state, entries.ActionResult(
-            key=key, node=request.node, executor=request.executor, resource=request.resource, agent_class=request.agent_class,
-            provider=request.provider, agent=request.agent, operation=request.operation, interval_ms=0, rc=rc, status=status,
-            call_id=self.calls, reason="", started_at=self.at, digest=operation_digest({}, interval_ms=0),
-            output="boot-far" if request.resource == "far" else "",
-        ), self.rules)  # fmt: skip
+        apply_entry(
+            self.state,
+            entries.ActionResult(
+                key=key,
+                node=request.node,
+                executor=request.executor,
+                resource=request.resource,
+                agent_class=request.agent_class,
+                provider=request.provider,
+                agent=request.agent,
+                operation=request.operation,
+                interval_ms=0,
+                rc=rc,
+                status=status,
+                call_id=self.calls,
+                reason="",
+                started_at=self.at,
+                digest=operation_digest({}, interval_ms=0),
+                output="boot-far" if request.resource == "far" else "",
+            ),
+            self.rules,
+        )
 
-    def is_asked_again(self, node: str = "n1", resource: str = "svc", *, rc: int = 1, after_s: int = 31, clock_s: int = 0) -> None:
+    def is_asked_again(
+        self, node: str = "n1", resource: str = "svc", *, rc: int = 1, after_s: int = 31, clock_s: int = 0
+    ) -> None:
         """As the DC has planned it. `clock_s`: by how much the node's clock is ahead."""
         self.at += after_s
-        planned = [action for synapse in schedule(self.state.cib.root, self.at).graph.synapses for action in synapse.actions]
+        planned = [
+            action for synapse in schedule(self.state.cib.root, self.at).graph.synapses for action in synapse.actions
+        ]
         (probe,) = [action for action in planned if action.key == f"{resource}_monitor_0" and action.node == node]
         self.calls += 1
         request = action_request(probe, f"{self.calls}:7:7:fa2abf77-44e2-40bb-895d-e60b4c6a7e42")
@@ -105,7 +144,12 @@ class Cluster:
 
     def actions(self, after_s: int = 0) -> set[tuple[str, str | None]]:
         graph = schedule(self.state.cib.root, self.at + after_s).graph
-        found = {(action.key, action.node) for synapse in graph.synapses for action in synapse.actions if action.kind.name != "PSEUDO"}
+        found = {
+            (action.key, action.node)
+            for synapse in graph.synapses
+            for action in synapse.actions
+            if action.kind.name != "PSEUDO"
+        }
         return {(key, node) for key, node in found if not key.startswith("power_")}
 
     def where(self, resource: str = "svc") -> list[str]:
@@ -227,7 +271,11 @@ def test_a_forgotten_failure_is_no_reason_to_think_that_it_runs(event: str, stat
         cluster.asked("stop", "n1")
     assert cluster.where() == ["n2"]
     if event != "void":
-        apply_entry(cluster.state, entries.HistoryCleared(request="", node="n1", resource="svc", failures_only=event == "cleanup"), RULES)
+        apply_entry(
+            cluster.state,
+            entries.HistoryCleared(request="", node="n1", resource="svc", failures_only=event == "cleanup"),
+            RULES,
+        )
     drop_requests(cluster.state, "n1", keep=())
     assert ("svc_stop_0", "n2") not in cluster.actions()
     cluster.fails("monitor")
@@ -262,7 +310,8 @@ def test_members_of_a_group_run_on() -> None:
 def test_other_instances_of_a_clone_and_what_needs_them_run_on(meta: dict[str, str]) -> None:
     promoted = "promotable" in meta
     order = '<rsc_order id="o" first="c" then="app"/>' + (
-        '<rsc_colocation id="w" rsc="app" with-rsc="c" with-rsc-role="Promoted" score="INFINITY"/>' if promoted else "")
+        '<rsc_colocation id="w" rsc="app" with-rsc="c" with-rsc-role="Promoted" score="INFINITY"/>' if promoted else ""
+    )
     cluster = Cluster(clone("c", service("s"), **meta) + service("app"), order)
     for name in ("n2", "n3"):
         cluster.did("start", name, "s")
@@ -271,9 +320,13 @@ def test_other_instances_of_a_clone_and_what_needs_them_run_on(meta: dict[str, s
         cluster.did("promote", "n2", "s")
     cluster.did("monitor", "n1", "app", rc=7)
     cluster.serves("n2", "app")
-    assert ("s_monitor_0", "n1") in {(key.replace(":0", "").replace(":1", "").replace(":2", ""), node) for key, node in cluster.actions()}
+    assert ("s_monitor_0", "n1") in {
+        (key.replace(":0", "").replace(":1", "").replace(":2", ""), node) for key, node in cluster.actions()
+    }
     cluster.fails("monitor", resource="s")
-    assert {(key.replace(":0", "").replace(":1", "").replace(":2", ""), node) for key, node in cluster.actions()} == {("s_stop_0", "n1")}
+    assert {(key.replace(":0", "").replace(":1", "").replace(":2", ""), node) for key, node in cluster.actions()} == {
+        ("s_stop_0", "n1")
+    }
     cluster.fails("stop", resource="s")
     assert cluster.actions() == set()
 
@@ -322,7 +375,7 @@ ON_FAIL = SVC.replace("/>", '><operations><op id="s" name="stop" interval="0" on
         (SVC.replace("/>", f">{STOPPED}</primitive>"), ""),
     ],
     ids=["no other place", "on-fail", "not wanted"],
-)  # fmt: skip
+)
 def test_it_is_not_fenced_in_vain(resources: str, constraints: str) -> None:
     cluster = Cluster(resources, constraints)
     looked_for(cluster)

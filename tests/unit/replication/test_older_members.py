@@ -73,7 +73,10 @@ def test_it_gets_nothing_and_is_never_dc(is_alone_first: bool) -> None:
     assert phases(bus)["n3"] == "n3" and "n1" not in phases(bus)
     bus.boot("n1", 1, incarnation=3)  # upgraded
     bus.views(bus.names)
-    assert set(phases(bus)) == {"n1", "n2", "n3"} and len({member.replica.state.digest() for member in bus.members.values()}) == 1
+    assert (
+        set(phases(bus)) == {"n1", "n2", "n3"}
+        and len({member.replica.state.digest() for member in bus.members.values()}) == 1
+    )
 
 
 def test_also_with_another_member_that_needs_the_state() -> None:

@@ -29,8 +29,17 @@ class Both:
         self.log: list[entries.Entry] = []
         may = ev.Rights(keep=True, fence=True, write=True, take_over=True, quorate=True, policy="stop", why=())
         situation = ev.Situation(
-            view=None, synced=True, node="n1", dc="n1", online=("n1",), graced=(), absent=(), rights=may, boot_ids=(), incarnation=1
-        )  # fmt: skip
+            view=None,
+            synced=True,
+            node="n1",
+            dc="n1",
+            online=("n1",),
+            graced=(),
+            absent=(),
+            rights=may,
+            boot_ids=(),
+            incarnation=1,
+        )
         self.executor.handle(situation, Moment(0))
 
     def take(self, entry: entries.Entry) -> None:
@@ -56,9 +65,19 @@ class Both:
 
 def request(key: str, operation: str, interval_ms: int = 0) -> entries.ActionRequest:
     return entries.ActionRequest(
-        key=f"1:{key}:0:u", node="n1", executor="n1", resource="r", agent_class="lsb", provider=None, agent="x",
-        operation=operation, interval_ms=interval_ms, timeout_ms=20_000, target_rc=0, parameters={},
-    )  # fmt: skip
+        key=f"1:{key}:0:u",
+        node="n1",
+        executor="n1",
+        resource="r",
+        agent_class="lsb",
+        provider=None,
+        agent="x",
+        operation=operation,
+        interval_ms=interval_ms,
+        timeout_ms=20_000,
+        target_rc=0,
+        parameters={},
+    )
 
 
 def clear(**more: object) -> entries.HistoryCleared:
@@ -75,7 +94,9 @@ def test_a_monitor_that_a_stop_ended_before_it_was_heard_of_is_not_waited_for():
     both.exit(rc=0)
     both.exit(rc=0)
     assert both.pending == [] and not both.log[0].rc  # type: ignore[union-attr]
-    assert [each.get("operation") for each in both.state.cib.status.iter("lrm_rsc_op")] == ["stop"], "nor is it shown as under way"
+    assert [each.get("operation") for each in both.state.cib.status.iter("lrm_rsc_op")] == ["stop"], (
+        "nor is it shown as under way"
+    )
 
 
 def test_a_notification_and_a_probe_leave_the_monitor_alone():
@@ -91,7 +112,9 @@ def test_a_monitor_that_is_cancelled_or_asked_for_anew_is_not_waited_for():
     both.take(request("1", "monitor", 10_000))
     both.take(request("2", "monitor", 10_000))
     assert both.pending == ["1:2:0:u"]
-    cancel = entries.ActionCancel(key="1:3:0:u", node="n1", executor="n1", resource="r", operation="monitor", interval_ms=10_000)
+    cancel = entries.ActionCancel(
+        key="1:3:0:u", node="n1", executor="n1", resource="r", operation="monitor", interval_ms=10_000
+    )
     both.take(cancel)
     assert both.pending == []
 
@@ -126,7 +149,9 @@ def test_a_failure_told_in_other_words_counts_once():
     for reason in ("no answer after 11 s", "no answer after 21 s"):
         apply_entry(both.state, msgspec.structs.replace(failed, reason=reason), RULES)
     counted = status.get_attribute(both.state.cib, "n1", "fail-count-r#monitor_10000")
-    apply_entry(both.state, msgspec.structs.replace(failed, changed_at=failed.changed_at + 30), RULES)  # well, and ill again
+    apply_entry(
+        both.state, msgspec.structs.replace(failed, changed_at=failed.changed_at + 30), RULES
+    )  # well, and ill again
     assert (counted, status.get_attribute(both.state.cib, "n1", "fail-count-r#monitor_10000")) == ("1", "2")
 
 

@@ -47,9 +47,19 @@ class Log:
         self.number += 1
         agent = {"provider": "pacemaker", "agent": "remote"} if resource == "far" else {"provider": "p", "agent": "d"}
         values = {
-            "key": f"{self.number}:1:0:u", "node": node, "executor": node, "resource": resource, "agent_class": "ocf",
-            "operation": operation, "interval_ms": 0, "rc": 0, "status": 0, "call_id": self.number, "reason": "", **agent,
-        }  # fmt: skip
+            "key": f"{self.number}:1:0:u",
+            "node": node,
+            "executor": node,
+            "resource": resource,
+            "agent_class": "ocf",
+            "operation": operation,
+            "interval_ms": 0,
+            "rc": 0,
+            "status": 0,
+            "call_id": self.number,
+            "reason": "",
+            **agent,
+        }
         apply_entry(self.state, ActionResult(**(values | more)), msgspec.structs.replace(RULES, later=rules))  # type: ignore[arg-type]
 
     def known(self) -> tuple[tuple[str, ...], bool]:
@@ -103,10 +113,24 @@ def test_of_another_boot_nothing_is_left() -> None:
 
 def test_fenced_it_holds_nothing_and_may_be_fenced_again_once_it_was_back() -> None:
     log = served()
-    request = FenceRequest(id="f", target="far", boot_id="boot-1", action="off", origin="n1", client="c", executor="n1", devices=(),
-                           timeout_ms=1, delay_ms=0, cause="", at=0)  # fmt: skip
+    request = FenceRequest(
+        id="f",
+        target="far",
+        boot_id="boot-1",
+        action="off",
+        origin="n1",
+        client="c",
+        executor="n1",
+        devices=(),
+        timeout_ms=1,
+        delay_ms=0,
+        cause="",
+        at=0,
+    )
     apply_entry(log.state, request, RULES)
-    done = FenceResult(id="f", target="far", boot_id="boot-1", action="off", executor="n1", device="power", confirmed=True)
+    done = FenceResult(
+        id="f", target="far", boot_id="boot-1", action="off", executor="n1", device="power", confirmed=True
+    )
     apply_entry(log.state, done, RULES)
     state = status.find_node_state(log.state.cib, "far")
     assert state is not None and (state.get("node_fenced"), state.get("in_ccm")) == ("1", "false")
@@ -125,8 +149,20 @@ def test_a_guest_whose_host_was_stopped_holds_nothing() -> None:
 
 def test_what_its_lost_host_had_begun_there_is_looked_for() -> None:
     log = served()
-    stop = ActionRequest(key="9:1:0:u", node="far", executor="n1", resource="web", agent_class="ocf", provider="p", agent="d",
-                         operation="stop", interval_ms=0, timeout_ms=1, target_rc=0, parameters={})  # fmt: skip
+    stop = ActionRequest(
+        key="9:1:0:u",
+        node="far",
+        executor="n1",
+        resource="web",
+        agent_class="ocf",
+        provider="p",
+        agent="d",
+        operation="stop",
+        interval_ms=0,
+        timeout_ms=1,
+        target_rc=0,
+        parameters={},
+    )
     apply_entry(log.state, stop, RULES)
     log.state.record("n1").presence = Presence.LOST
     apply_entry(log.state, PeerLapsed(node="n1", boot_id="", cause="by rule"), RULES)
@@ -134,12 +170,15 @@ def test_what_its_lost_host_had_begun_there_is_looked_for() -> None:
     assert log.state.pending == {} and history is not None and history.get("sought") == "true"
 
 
-@pytest.mark.parametrize("moved, kind, rules, stands", [
-    (True, "remote", entries.RULES, True),
-    (False, "remote", entries.RULES, True),  # it is called, and connected when it answers
-    (False, "remote", entries.RETURNS_ALIVE, False),
-    (False, "guest", entries.RULES, False),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "moved, kind, rules, stands",
+    [
+        (True, "remote", entries.RULES, True),
+        (False, "remote", entries.RULES, True),  # it is called, and connected when it answers
+        (False, "remote", entries.RETURNS_ALIVE, False),
+        (False, "guest", entries.RULES, False),
+    ],
+)
 def test_a_stopped_connection_ends_the_wish_to_leave(moved: bool, kind: str, rules: int, stands: bool) -> None:
     log = served()
     if kind == "guest":
@@ -154,8 +193,12 @@ def test_a_stopped_connection_ends_the_wish_to_leave(moved: bool, kind: str, rul
     assert log.attribute("shutdown") is None
 
 
-@pytest.mark.parametrize("rules, lapsed", [(entries.RETURNS_ALIVE, True), (entries.TRUE_HISTORIES, False), (entries.HANDOVERS, False)])
-def test_what_its_host_did_beside_the_others_is_looked_for(monkeypatch: pytest.MonkeyPatch, rules: int, lapsed: bool) -> None:
+@pytest.mark.parametrize(
+    "rules, lapsed", [(entries.RETURNS_ALIVE, True), (entries.TRUE_HISTORIES, False), (entries.HANDOVERS, False)]
+)
+def test_what_its_host_did_beside_the_others_is_looked_for(
+    monkeypatch: pytest.MonkeyPatch, rules: int, lapsed: bool
+) -> None:
     """`lapsed`: the others took the host for off. Members of an older release would not look, and the logs of all must stay alike."""
     monkeypatch.setattr(entries, "RULES", rules)
     bus = Bus(3)
@@ -164,7 +207,15 @@ def test_what_its_host_did_beside_the_others_is_looked_for(monkeypatch: pytest.M
         bus.submit("n1", change(number, section="resources", xml=xml))
     bus.run()
     for member in bus.members.values():
-        done(member.replica.state, "start", node="n1", executor="n1", resource="far", provider="pacemaker", agent="remote")
+        done(
+            member.replica.state,
+            "start",
+            node="n1",
+            executor="n1",
+            resource="far",
+            provider="pacemaker",
+            agent="remote",
+        )
         done(member.replica.state, "start", node="far", executor="n1", resource="web", provider="p", agent="d")
     bus.views(["n1"], ["n2", "n3"])
     done(bus.members["n1"].replica.state, "stop", node="far", executor="n1", resource="web", provider="p", agent="d")

@@ -31,14 +31,22 @@ def test_whether_there_is_quorum_is_not_taken_from_it(change: Operation) -> None
     cib = Cib.parse(document(3, ""))
     cib.root.set("have-quorum", "1")
     cib.root.set("dc-uuid", "2")
-    assert guarded(cib, msgspec.structs.replace(change, xml=change.xml and change.xml.replace(b"<cib ", b'<cib have-quorum="0" '))).rc == 0
+    assert (
+        guarded(
+            cib,
+            msgspec.structs.replace(change, xml=change.xml and change.xml.replace(b"<cib ", b'<cib have-quorum="0" ')),
+        ).rc
+        == 0
+    )
     assert (cib.root.get("have-quorum"), cib.root.get("dc-uuid")) == ("1", "2")
 
 
 def test_nor_from_a_part_of_a_document() -> None:
     cib = Cib.parse(document(3, ""))
     cib.root.set("have-quorum", "1")
-    assert guarded(cib, Operation(kind="modify", xml=document(3, "").replace(b"<cib ", b'<cib have-quorum="0" '))).rc == 0
+    assert (
+        guarded(cib, Operation(kind="modify", xml=document(3, "").replace(b"<cib ", b'<cib have-quorum="0" '))).rc == 0
+    )
     assert cib.root.get("have-quorum") == "1"
 
 

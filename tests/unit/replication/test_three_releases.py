@@ -49,12 +49,35 @@ def boot(bus: Bus, name: str, release: type[Replication], incarnation: int) -> N
 def fail(bus: Bus, node: str) -> None:
     """The probe of a service, as after a boot."""
     key = "1:7:7:fa2abf77-44e2-40bb-895d-e60b4c6a7e42"
-    of = {"key": key, "node": node, "executor": node, "resource": "svc", "agent_class": "ocf", "provider": "p", "agent": "d"}
-    bus.submit("n1", entries.ActionRequest(**of, operation="monitor", interval_ms=0, timeout_ms=20_000, target_rc=7, parameters={}))
+    of = {
+        "key": key,
+        "node": node,
+        "executor": node,
+        "resource": "svc",
+        "agent_class": "ocf",
+        "provider": "p",
+        "agent": "d",
+    }
+    bus.submit(
+        "n1",
+        entries.ActionRequest(**of, operation="monitor", interval_ms=0, timeout_ms=20_000, target_rc=7, parameters={}),
+    )
     bus.run()
-    bus.submit(node, entries.ActionResult(
-        **of, operation="monitor", interval_ms=0, rc=1, status=0, call_id=1, reason="", started_at=1, digest="d", output="",
-    ))  # fmt: skip
+    bus.submit(
+        node,
+        entries.ActionResult(
+            **of,
+            operation="monitor",
+            interval_ms=0,
+            rc=1,
+            status=0,
+            call_id=1,
+            reason="",
+            started_at=1,
+            digest="d",
+            output="",
+        ),
+    )
     bus.run()
 
 

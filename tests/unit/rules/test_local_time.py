@@ -32,10 +32,23 @@ def spec(**fields: str) -> etree._Element:
     return rule(f"<date_expression id='d' operation='date_spec'><date_spec id='s' {written}/></date_expression>")
 
 
-@pytest.mark.parametrize("name", [
-    "Asia/Shanghai", "Europe/Berlin", "America/New_York", "Australia/Lord_Howe", "Asia/Kathmandu", "UTC",
-    "CET-1CEST,M3.5.0,M10.5.0/3", "<+0330>-3:30", "UTC+8", "", "No/Such", "junk",
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "name",
+    [
+        "Asia/Shanghai",
+        "Europe/Berlin",
+        "America/New_York",
+        "Australia/Lord_Howe",
+        "Asia/Kathmandu",
+        "UTC",
+        "CET-1CEST,M3.5.0,M10.5.0/3",
+        "<+0330>-3:30",
+        "UTC+8",
+        "",
+        "No/Such",
+        "junk",
+    ],
+)
 def test_a_zone_is_what_the_c_library_makes_of_tz(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("TZ", name)
     time.tzset()
@@ -65,10 +78,13 @@ def test_a_date_spec_says_when_it_turns() -> None:
     assert given.next_change == utc("2026-12-20 22:00")
 
 
-@pytest.mark.parametrize(("now", "turns"), [
-    ("2026-03-29 00:30", "2026-03-29 01:00"),  # at two the clock is put to three
-    ("2026-10-25 00:30", "2026-10-25 02:00"),  # from two to three it is twice: 0:00 to 2:00 UTC
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("now", "turns"),
+    [
+        ("2026-03-29 00:30", "2026-03-29 01:00"),  # at two the clock is put to three
+        ("2026-10-25 00:30", "2026-10-25 02:00"),  # from two to three it is twice: 0:00 to 2:00 UTC
+    ],
+)
 def test_a_turn_is_right_when_the_clock_is_changed(now: str, turns: str) -> None:
     given = RuleInput(now=utc(now), zone=zone("Europe/Berlin"))
     evaluate_rule(spec(hours="3-"), given)
@@ -77,20 +93,37 @@ def test_a_turn_is_right_when_the_clock_is_changed(now: str, turns: str) -> None
 
 def test_between_now_and_the_turn_nothing_changes() -> None:
     chance = random.Random(5)
-    bounds = {"hours": (0, 23), "minutes": (0, 59), "seconds": (0, 59), "weekdays": (1, 7), "monthdays": (1, 31), "moon": (0, 7)}
+    bounds = {
+        "hours": (0, 23),
+        "minutes": (0, 59),
+        "seconds": (0, 59),
+        "weekdays": (1, 7),
+        "monthdays": (1, 31),
+        "moon": (0, 7),
+    }
     for name in ("Europe/Berlin", "Australia/Lord_Howe", "Asia/Shanghai"):
         for _ in range(20):
             fields = {}
             for field in chance.sample(sorted(bounds), 2):
                 low = chance.randint(*bounds[field])
-                fields[field] = chance.choice([f"{low}", f"{low}-", f"-{low}", f"{low}-{chance.randint(low, bounds[field][1])}"])
-            condition, now = spec(**fields), utc(chance.choice(["2026-03-28 20:00", "2026-10-24 18:00", "2026-04-04 08:00"]))
+                fields[field] = chance.choice(
+                    [f"{low}", f"{low}-", f"-{low}", f"{low}-{chance.randint(low, bounds[field][1])}"]
+                )
+            condition, now = (
+                spec(**fields),
+                utc(chance.choice(["2026-03-28 20:00", "2026-10-24 18:00", "2026-04-04 08:00"])),
+            )
             now += chance.randrange(DAY)
             given = RuleInput(now=now, zone=zone(name))
             held = evaluate_rule(condition, given)
             turn = given.next_change or now + DAY
             for moment in [turn - 1, *(chance.randrange(now, turn) for _ in range(10))]:
-                assert evaluate_rule(condition, RuleInput(now=moment, zone=zone(name))) == held, (name, fields, now, moment)
+                assert evaluate_rule(condition, RuleInput(now=moment, zone=zone(name))) == held, (
+                    name,
+                    fields,
+                    now,
+                    moment,
+                )
             if given.next_change is not None and turn < now + 39 * DAY:
                 assert evaluate_rule(condition, RuleInput(now=turn, zone=zone(name))) != held, (name, fields, now, turn)
 
@@ -108,7 +141,9 @@ def test_a_date_without_a_zone_is_local_and_one_with_a_zone_is_not() -> None:
     assert parse_moment("2026-12-01T12:00:00", None, berlin) == utc("2026-12-01 11:00")
     assert parse_moment("2026-12-01T12:00:00Z", None, berlin) == utc("2026-12-01 12:00")
     assert parse_moment("12:00", utc("2026-12-01 23:30"), berlin) == utc("2026-12-02 11:00")
-    assert parse_moment("2026-12-01", None, berlin) == utc("2026-12-01 00:00")  # a day alone begins in UTC, as the peer's
+    assert parse_moment("2026-12-01", None, berlin) == utc(
+        "2026-12-01 00:00"
+    )  # a day alone begins in UTC, as the peer's
     assert parse_zoned("2026-12-01 12:00 +05:30") == (utc("2026-12-01 06:30"), fixed(19_800))
 
 
@@ -119,7 +154,9 @@ def test_times_that_the_clock_skips_or_shows_twice_come_when_it_first_shows_them
 
 
 def test_a_day_lasts_until_the_same_hour_of_the_next_also_when_the_clock_is_changed() -> None:
-    window = rule("<date_expression id='d' operation='in_range' start='2026-03-28 12:00'><duration id='u' days='1'/></date_expression>")
+    window = rule(
+        "<date_expression id='d' operation='in_range' start='2026-03-28 12:00'><duration id='u' days='1'/></date_expression>"
+    )
     given = RuleInput(now=utc("2026-03-28 11:00"), zone=zone("Europe/Berlin"))
     assert evaluate_rule(window, given) and given.next_change == utc("2026-03-29 10:00") + 1
 

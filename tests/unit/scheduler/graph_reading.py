@@ -16,8 +16,14 @@ def from_element(root: etree._Element) -> Graph:
     for element in root.iterfind("synapse"):
         actions = tuple(_read(child) for child in element.iterfind("action_set/*"))
         inputs = tuple(int(child.get("id", "-1")) for child in element.iterfind("inputs/trigger/*"))
-        synapses.append(Synapse(id=int(element.get("id", "0")), actions=actions, inputs=inputs,
-                                priority=int(element.get("priority", "0"))))
+        synapses.append(
+            Synapse(
+                id=int(element.get("id", "0")),
+                actions=actions,
+                inputs=inputs,
+                priority=int(element.get("priority", "0")),
+            )
+        )
 
     def span(name: str, default: int) -> int:
         found = parse_interval_ms(root.get(name), default)
@@ -25,13 +31,17 @@ def from_element(root: etree._Element) -> Graph:
 
     recheck = root.get("recheck-by")
     return Graph(
-        synapses=tuple(synapses), transition_id=int(root.get("transition_id", "0")),
-        batch_limit=int(root.get("batch-limit", "0")), migration_limit=int(root.get("migration-limit", "-1")),
-        cluster_delay_ms=span("cluster-delay", 60_000), stonith_timeout_ms=span("fencing-timeout", 60_000),
+        synapses=tuple(synapses),
+        transition_id=int(root.get("transition_id", "0")),
+        batch_limit=int(root.get("batch-limit", "0")),
+        migration_limit=int(root.get("migration-limit", "-1")),
+        cluster_delay_ms=span("cluster-delay", 60_000),
+        stonith_timeout_ms=span("fencing-timeout", 60_000),
         failed_stop_offset=root.get("failed-stop-offset", "INFINITY"),
         failed_start_offset=root.get("failed-start-offset", "INFINITY"),
         recheck_at=int(recheck) if recheck is not None else None,
-        node_pending_timeout_ms=span("node-pending-timeout", 0), shutdown_lock_ms=span("shutdown-lock-limit", 0),
+        node_pending_timeout_ms=span("node-pending-timeout", 0),
+        shutdown_lock_ms=span("shutdown-lock-limit", 0),
     )
 
 
@@ -39,8 +49,12 @@ def _read(element: etree._Element) -> Action:
     primitive = element.find("primitive")
     attributes = element.find("attributes")
     return Action(
-        id=int(element.get("id", "0")), kind=ActionKind(element.tag), operation=element.get("operation", ""),
-        key=element.get("operation_key", ""), node=element.get("on_node"), node_uuid=element.get("on_node_uuid"),
+        id=int(element.get("id", "0")),
+        kind=ActionKind(element.tag),
+        operation=element.get("operation", ""),
+        key=element.get("operation_key", ""),
+        node=element.get("on_node"),
+        node_uuid=element.get("on_node_uuid"),
         router=element.get("router_node"),
         resource=primitive.get("id") if primitive is not None else None,
         resource_long=primitive.get("long-id") if primitive is not None else None,

@@ -55,7 +55,11 @@ def test_so_it_does_behind_a_promotion() -> None:
 @pytest.mark.parametrize("fenced", ["true", "false"])
 def test_so_it_does_without_quorum_where_all_is_to_run_on(fenced: str) -> None:
     root = cluster(
-        watched("base") + watched("a"), of_both(("start", 0, 0)), BEHIND, no_quorum_policy="freeze", fencing_enabled=fenced
+        watched("base") + watched("a"),
+        of_both(("start", 0, 0)),
+        BEHIND,
+        no_quorum_policy="freeze",
+        fencing_enabled=fenced,
     )
     root.set("have-quorum", "0")
     assert "a_stop_0" in keys(Plan(root))
@@ -77,7 +81,12 @@ def test_the_fencing_stays_in_the_plan_and_starts_wait_for_it() -> None:
 
 def test_so_it_does_where_nothing_else_is_managed() -> None:
     """The watchdog fences, so there is no device either."""
-    options = {"stonith-watchdog-timeout": "10s", "have-watchdog": "true", "fencing-enabled": "true", "dc-version": "quorate-0.1.0"}
+    options = {
+        "stonith-watchdog-timeout": "10s",
+        "have-watchdog": "true",
+        "fencing-enabled": "true",
+        "dc-version": "quorate-0.1.0",
+    }
     plan = Plan(awaited(live_cib(watched("base"), options=options, status=ON_LOST, states=LOST)))
     assert [(one.operation, one.node) for one in plan.actions] == [("stonith", "n3")]
 
@@ -103,15 +112,22 @@ def test_a_fence_device_that_was_started_there_stays_and_displaces_nobody() -> N
             entry.set("rc-code", code)
             entry.set("operation", "monitor")
     plan = Plan(root)
-    assert not keys(plan) and [(one.operation, one.node) for one in plan.actions if one.operation == "stonith"] == [("stonith", "n3")]
+    assert not keys(plan) and [(one.operation, one.node) for one in plan.actions if one.operation == "stonith"] == [
+        ("stonith", "n3")
+    ]
 
 
 @pytest.mark.parametrize("fenced", ["true", "false"])
 def test_the_services_of_a_node_that_is_joining_run_on_there(fenced: str) -> None:
     """After `quorate reload`. Nobody starts them a second time, or makes room for them: with no stickiness, others would be displaced."""
     place = {"power": 1, "a": 2, "b": 3, "c": 1}
-    status = {node: "".join(history(name, ("start", 0, 0) if place[name] == node else NEVER) for name in place) for node in (1, 2, 3)}
-    root = live_cib(POWER + "".join(map(primitive, "abc")), options=OPTIONS | {"fencing-enabled": fenced}, status=status)
+    status = {
+        node: "".join(history(name, ("start", 0, 0) if place[name] == node else NEVER) for name in place)
+        for node in (1, 2, 3)
+    }
+    root = live_cib(
+        POWER + "".join(map(primitive, "abc")), options=OPTIONS | {"fencing-enabled": fenced}, status=status
+    )
     for device in root.iterfind(".//lrm_resource[@id='power']"):
         device.attrib.update({"class": "stonith", "type": "fence_x"})
         device.attrib.pop("provider")

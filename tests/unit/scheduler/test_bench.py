@@ -10,7 +10,7 @@ from quorate.core.scheduler import schedule_bytes
 
 
 def test_the_exponent_is_that_of_the_power_law() -> None:
-    points = [(size, 0.001 * size ** 1.1) for size in (1600, 8000, 32000)]
+    points = [(size, 0.001 * size**1.1) for size in (1600, 8000, 32000)]
     assert scheduler.exponent(points) == pytest.approx(1.1)
     assert scheduler.exponent(points[:2]) is None
 

@@ -29,7 +29,11 @@ def test_of_a_plain_resource(last: str) -> None:
 @pytest.mark.parametrize("last", ["start", "demote"])
 def test_of_a_promoted_one_and_of_its_replicas(last: str) -> None:
     replica = formerly((last, 0, 0))
-    root = live_cib(PROMOTABLE.format(primitive("s", PARAMETER)), BEST, status={1: formerly(("promote", 0, 0)), 2: replica, 3: replica})
+    root = live_cib(
+        PROMOTABLE.format(primitive("s", PARAMETER)),
+        BEST,
+        status={1: formerly(("promote", 0, 0)), 2: replica, 3: replica},
+    )
     found = {(key.replace("s:", "s_").split("_")[-2], node) for key, node in actions(root) if node}
     everywhere = {(task, f"n{number}") for task in ("stop", "start") for number in (1, 2, 3)}
     assert found == everywhere | {("demote", "n1"), ("promote", "n1")}

@@ -58,7 +58,9 @@ def with_far(resources: str, constraints: str, here: str, there: str) -> etree._
     options = {**OURS, "no-quorum-policy": "freeze", "fencing-enabled": "false"}
     root = live_cib(REMOTE + resources, constraints, options=options, nodes=1, status={1: here + connected})
     known = f'<lrm id="far"><lrm_resources>{there}</lrm_resources></lrm>'
-    root.find("status").append(etree.fromstring(f'<node_state id="far" uname="far" remote_node="true" in_ccm="true">{known}</node_state>'))
+    root.find("status").append(
+        etree.fromstring(f'<node_state id="far" uname="far" remote_node="true" in_ccm="true">{known}</node_state>')
+    )
     return root
 
 

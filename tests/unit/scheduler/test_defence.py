@@ -21,7 +21,9 @@ LOCK = '<primitive id="lock" class="ocf" provider="quorate" type="lock"/>'
 
 def started(resources: str, constraints: str = "", **more: object) -> set[str]:
     root = live_cib(resources, constraints, nodes=2, **{"options": REFUSED, **more})  # type: ignore[arg-type]
-    found = [key.removesuffix("_start_0") for key, node in actions(root) if key.endswith("_start_0") and node is not None]
+    found = [
+        key.removesuffix("_start_0") for key, node in actions(root) if key.endswith("_start_0") and node is not None
+    ]
     return {name.partition(":")[0] for name in found}
 
 
@@ -49,7 +51,11 @@ def test_a_promotion_is_exclusive() -> None:
     text = f'<clone id="c">{meta}{primitive("s")}</clone>'
     status = {n: history("s", ("start", 0, 0)) for n in (1, 2)}
     promoted = {
-        value: {key for key, _ in actions(live_cib(text, promoting, nodes=2, options={OPTION: value}, status=status)) if "_promote_" in key}
+        value: {
+            key
+            for key, _ in actions(live_cib(text, promoting, nodes=2, options={OPTION: value}, status=status))
+            if "_promote_" in key
+        }
         for value in ("refused", "accepted")
     }
     assert "s_promote_0" not in promoted["refused"] and "s_promote_0" in promoted["accepted"]
@@ -70,7 +76,7 @@ TOGETHER = '<rsc_colocation id="c-{1}" rsc="{1}" with-rsc="{0}" score="INFINITY"
         (LOCK + primitive("a"), ORDER + TOGETHER.replace("INFINITY", "500"), {"lock"}),
         (f'<group id="g">{LOCK}{primitive("a")}{primitive("b")}</group>', "", {"lock", "a", "b"}),
     ],
-)  # fmt: skip
+)
 def test_a_lock_defends_what_depends_on_it_for_certain(resources: str, constraints: str, expected: set[str]) -> None:
     assert started(resources, constraints.replace("{0}", "lock").replace("{1}", "a")) == expected
 

@@ -13,8 +13,10 @@ from tests.unit.scheduler.test_schedule import DUMMY, actions
 
 def failed_monitor(on_fail: str = "") -> etree._Element:
     block = f' on-fail="{on_fail}"' if on_fail else ""
-    inner = ('<meta_attributes id="a-m"><nvpair id="a-t" name="failure-timeout" value="10s"/></meta_attributes>'
-             f'<operations><op id="a-mon" name="monitor" interval="10s"{block}/></operations>')
+    inner = (
+        '<meta_attributes id="a-m"><nvpair id="a-t" name="failure-timeout" value="10s"/></meta_attributes>'
+        f'<operations><op id="a-mon" name="monitor" interval="10s"{block}/></operations>'
+    )
     ran = history("a", ("start", 0, 0), ("monitor", 10_000, 1))
     root = live_cib(primitive("a", inner), nodes=1, status={1: ran})
     state = root.find("status/node_state")
@@ -54,8 +56,10 @@ def test_expired_probe_that_could_not_run_is_asked_again() -> None:
 
 
 def test_what_is_not_managed_is_at_most_monitored() -> None:
-    inner = ('<meta_attributes id="a-m"><nvpair id="a-t" name="is-managed" value="false"/></meta_attributes>'
-             '<operations><op id="a-mon" name="monitor" interval="10s"/></operations>')
+    inner = (
+        '<meta_attributes id="a-m"><nvpair id="a-t" name="is-managed" value="false"/></meta_attributes>'
+        '<operations><op id="a-mon" name="monitor" interval="10s"/></operations>'
+    )
     ran = history("a", ("start", 0, 0), ("monitor", 10_000, 0))
     root = live_cib(primitive("a", inner), nodes=2, status={1: ran, 2: history("a", ("start", 0, 0))})
     assert not {key for key, _ in actions(root)} & {"a_stop_0", "a_start_0", "a_monitor_10000"}
@@ -69,8 +73,10 @@ def test_operation_that_is_gone_is_cancelled_once() -> None:
 
 
 def test_start_under_way_on_a_node_that_is_left_is_not_repeated_there() -> None:
-    pending = (f'<lrm_resource id="a" {DUMMY}><lrm_rsc_op id="a_start_0" operation="start" interval="0" op-status="-1" '
-               'rc-code="193" call-id="-1" transition-key="0:1:0:u"/></lrm_resource>')
+    pending = (
+        f'<lrm_resource id="a" {DUMMY}><lrm_rsc_op id="a_start_0" operation="start" interval="0" op-status="-1" '
+        'rc-code="193" call-id="-1" transition-key="0:1:0:u"/></lrm_resource>'
+    )
     root = live_cib(primitive("a"), nodes=2, status={2: pending})
     node = root.find("configuration/nodes/node[@id='2']")
     block = etree.SubElement(node, "instance_attributes", id="x")
@@ -82,9 +88,13 @@ def test_start_under_way_on_a_node_that_is_left_is_not_repeated_there() -> None:
 
 def test_what_cannot_be_stopped_nor_fenced_is_left_alone() -> None:
     options = {"fencing-enabled": "true", "no-quorum-policy": "freeze"}
-    root = live_cib(primitive("a") + '<primitive id="f" class="stonith" type="null"/>', nodes=2, options=options,
-               status={1: history("a", ("start", 0, 0), ("stop", 0, 5))},
-               states={1: 'in_ccm="false" crmd="offline" join="down" expected="member"'})
+    root = live_cib(
+        primitive("a") + '<primitive id="f" class="stonith" type="null"/>',
+        nodes=2,
+        options=options,
+        status={1: history("a", ("start", 0, 0), ("stop", 0, 5))},
+        states={1: 'in_ccm="false" crmd="offline" join="down" expected="member"'},
+    )
     root.set("have-quorum", "0")
     rsc = unpack(root, NOW).resource_by_id["a"]
     assert rsc.blocked
@@ -122,11 +132,15 @@ def test_node_that_cannot_be_probed_keeps_further_instances_from_starting() -> N
 
 
 def test_later_sets_win_over_earlier_ones_and_own_ones_over_the_template() -> None:
-    template = (f'<template id="t" {DUMMY}><meta_attributes id="t-m"><nvpair id="t-p" name="priority" value="1"/>'
-                '<nvpair id="t-s" name="resource-stickiness" value="3"/></meta_attributes></template>')
-    own = ('<primitive id="a" template="t"><meta_attributes id="a-1"><nvpair id="a-p" name="priority" value="5"/>'
-           '</meta_attributes><meta_attributes id="a-2"><nvpair id="a-q" name="priority" value="7"/></meta_attributes>'
-           "</primitive>")
+    template = (
+        f'<template id="t" {DUMMY}><meta_attributes id="t-m"><nvpair id="t-p" name="priority" value="1"/>'
+        '<nvpair id="t-s" name="resource-stickiness" value="3"/></meta_attributes></template>'
+    )
+    own = (
+        '<primitive id="a" template="t"><meta_attributes id="a-1"><nvpair id="a-p" name="priority" value="5"/>'
+        '</meta_attributes><meta_attributes id="a-2"><nvpair id="a-q" name="priority" value="7"/></meta_attributes>'
+        "</primitive>"
+    )
     rsc = unpack(live_cib(template + own), NOW).resource_by_id["a"]
     assert (rsc.priority, rsc.stickiness) == (7, 3)
 
@@ -171,15 +185,19 @@ def test_node_with_something_blocked_does_not_shut_down() -> None:
 
     def shutdowns(*operations: tuple[str, int, int]) -> bool:
         root = live_cib(primitive("a", inner), nodes=2, status={1: history("a", *operations)})
-        return any(key.startswith("do_shutdown") for key, _ in actions(set_attribute(root, 1, "shutdown", str(NOW - 5))))
+        return any(
+            key.startswith("do_shutdown") for key, _ in actions(set_attribute(root, 1, "shutdown", str(NOW - 5)))
+        )
 
     assert shutdowns(("start", 0, 0))
     assert not shutdowns(("start", 0, 0), ("stop", 0, 1))
 
 
 def test_instance_that_loses_its_role_while_it_moves_is_started_anew() -> None:
-    clone = ('<clone id="c"><meta_attributes id="m"><nvpair id="p" name="promotable" value="true"/>'
-             f'<nvpair id="q" name="clone-max" value="1"/></meta_attributes>{primitive("s")}</clone>')
+    clone = (
+        '<clone id="c"><meta_attributes id="m"><nvpair id="p" name="promotable" value="true"/>'
+        f'<nvpair id="q" name="clone-max" value="1"/></meta_attributes>{primitive("s")}</clone>'
+    )
     ran = {1: history("s", ("start", 0, 0), ("promote", 0, 0))}
     root = set_attribute(live_cib(clone, nodes=2, status=ran), 1, "standby", "true")
     assert {("s_demote_0", "n1"), ("s_stop_0", "n1"), ("s_start_0", "n2")} <= actions(root)
@@ -199,7 +217,9 @@ def test_fail_count_of_a_healthy_monitor_does_not_restart_it() -> None:
 def test_shutdown_needs_the_stop_of_what_is_blocked() -> None:
     """It cannot be done, but what collects the stops (a clone) must know of it."""
     ran = history("a", ("start", 0, 0), ("stop", 0, 1))
-    ws = schedule(set_attribute(live_cib(primitive("a"), nodes=2, status={1: ran}), 1, "shutdown", str(NOW - 5)), NOW).working_set
+    ws = schedule(
+        set_attribute(live_cib(primitive("a"), nodes=2, status={1: ran}), 1, "shutdown", str(NOW - 5)), NOW
+    ).working_set
     assert ws is not None
     stop = next(action for action in ws.actions if action.key == "a_stop_0")
     assert not stop.optional

@@ -37,8 +37,10 @@ def waits_for(root: etree._Element, key: str) -> set[str]:
 
 
 def remote_state(name: str, inner: str = "") -> str:
-    return (f'<node_state id="{name}" uname="{name}" remote_node="true"><lrm id="{name}"><lrm_resources>{inner}'
-            "</lrm_resources></lrm></node_state>")
+    return (
+        f'<node_state id="{name}" uname="{name}" remote_node="true"><lrm id="{name}"><lrm_resources>{inner}'
+        "</lrm_resources></lrm></node_state>"
+    )
 
 
 def with_remote(inner: str = "", *, running: bool = True, attributes: str = "") -> etree._Element:
@@ -103,11 +105,14 @@ def test_order_between_a_guests_resource_and_its_host_is_dropped() -> None:
     ws = schedule(root, NOW).working_set
     assert ws is not None
     assert any(message.code == "guest-ordering" for message in ws.messages) or not any(
-        action.task == "stop" and not action.optional for action in ws.actions)
+        action.task == "stop" and not action.optional for action in ws.actions
+    )
 
 
-BUNDLE = ('<bundle id="b"><podman image="i" replicas="2" promoted-max="1"/><network ip-range-start="10.0.0.5"/>'
-          f'<primitive id="x" {DUMMY.replace("Dummy", "Stateful")}/></bundle>')
+BUNDLE = (
+    '<bundle id="b"><podman image="i" replicas="2" promoted-max="1"/><network ip-range-start="10.0.0.5"/>'
+    f'<primitive id="x" {DUMMY.replace("Dummy", "Stateful")}/></bundle>'
+)
 
 
 def test_own_nodes_of_a_bundle_are_not_for_the_bundle() -> None:
@@ -124,17 +129,22 @@ def test_exclusive_discovery_of_a_bundle_reaches_its_containers() -> None:
     where = '<rsc_location id="l" rsc="b" node="n1" score="0" resource-discovery="exclusive"/>'
     ws = schedule(live_cib(BUNDLE, where, nodes=2), NOW).working_set
     assert ws is not None
-    assert {place.assigned.name for place in ws.resource_by_id["b"].children
-            if place.agent_type == "podman" and place.assigned} == {"n1"}
+    assert {
+        place.assigned.name
+        for place in ws.resource_by_id["b"].children
+        if place.agent_type == "podman" and place.assigned
+    } == {"n1"}
 
 
 def test_nodes_of_an_unmanaged_bundle_are_told_of_maintenance() -> None:
     """The bundle's nodes count as in maintenance as soon as their history says anything."""
-    bundle = BUNDLE.replace('<podman', '<meta_attributes id="m"><nvpair id="u" name="is-managed" value="false"/></meta_attributes>'
-                            '<podman')
+    bundle = BUNDLE.replace(
+        "<podman", '<meta_attributes id="m"><nvpair id="u" name="is-managed" value="false"/></meta_attributes><podman'
+    )
     podman = 'class="ocf" provider="heartbeat" type="podman"'
-    entries = (history("b-podman-0", ("start", 0, 0)).replace(DUMMY, podman)
-               + history("b-0", ("start", 0, 0)).replace(DUMMY, REMOTE))
+    entries = history("b-podman-0", ("start", 0, 0)).replace(DUMMY, podman) + history("b-0", ("start", 0, 0)).replace(
+        DUMMY, REMOTE
+    )
     for told, expected in (("0", True), ("1", False)):
         root = live_cib(bundle, nodes=2, status={1: entries})
         status = root.find("status")
@@ -153,8 +163,10 @@ def test_location_of_the_unpromoted_role_holds_for_every_role() -> None:
 
 
 def promotable(loss: str, ticket: str) -> etree._Element:
-    clone = ('<clone id="c"><meta_attributes id="m"><nvpair id="p" name="promotable" value="true"/></meta_attributes>'
-             f'<primitive id="s" {DUMMY.replace("Dummy", "Stateful")}/></clone>' + FENCER)
+    clone = (
+        '<clone id="c"><meta_attributes id="m"><nvpair id="p" name="promotable" value="true"/></meta_attributes>'
+        f'<primitive id="s" {DUMMY.replace("Dummy", "Stateful")}/></clone>' + FENCER
+    )
     constraint = f'<rsc_ticket id="t" rsc="c" rsc-role="Promoted" ticket="T" loss-policy="{loss}"/>'
     ran = {1: history("s", ("start", 0, 0), ("promote", 0, 0)), 2: history("s", ("start", 0, 0))}
     ran = {node: entries.replace("Dummy", "Stateful") for node, entries in ran.items()}
@@ -190,8 +202,10 @@ def test_what_stops_is_banned_from_every_node() -> None:
 
 
 def test_changed_fencing_device_unfences_anew() -> None:
-    device = ('<primitive id="d" class="stonith" type="new"><meta_attributes id="m"><nvpair id="p" name="provides" '
-              'value="unfencing"/></meta_attributes></primitive>')
+    device = (
+        '<primitive id="d" class="stonith" type="new"><meta_attributes id="m"><nvpair id="p" name="provides" '
+        'value="unfencing"/></meta_attributes></primitive>'
+    )
     ran = history("d", ("start", 0, 0)).replace(DUMMY, 'class="stonith" type="old"')
     root = live_cib(device, options=FENCING, nodes=1, status={1: ran})
     node = root.find("configuration/nodes/node")
@@ -202,7 +216,9 @@ def test_changed_fencing_device_unfences_anew() -> None:
     assert found.attributes["CRM_meta_digests_all"].startswith("d:new:")
 
 
-@pytest.mark.parametrize("came_by", ["start", "monitor", "migrate_from"])  # a manager that is started again finds the connection
+@pytest.mark.parametrize(
+    "came_by", ["start", "monitor", "migrate_from"]
+)  # a manager that is started again finds the connection
 def test_what_moves_to_a_remote_node_is_active_there_whichever_history_is_read_first(came_by: str) -> None:
     """n1's history comes before that of the connection, which is on n2. Taken for active on n1 alone, it would run twice."""
     probe = history("a", ("monitor", 0, 7)).replace("<lrm_resource ", '<lrm_resource arriving-from="n1" ')

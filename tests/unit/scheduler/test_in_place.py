@@ -40,7 +40,9 @@ def waits(plan: Plan, key: str, node: str = "n1") -> bool:
     return plan.waits(plan.get(key, node), fencing)
 
 
-def of_a(first: tuple[tuple[str, int, int], ...] = DIED, lost: tuple[tuple[str, int, int], ...] = (NEVER,)) -> dict[int, str]:
+def of_a(
+    first: tuple[tuple[str, int, int], ...] = DIED, lost: tuple[tuple[str, int, int], ...] = (NEVER,)
+) -> dict[int, str]:
     return {1: history("a", *first), 2: history("a", NEVER), 3: history("a", *lost) if lost else ""}
 
 
@@ -108,7 +110,10 @@ def test_a_group_is_back_as_a_whole() -> None:
 
 def promotable(lost: str) -> Plan:
     """Promoted on n1, where it died; the other instance is on n2."""
-    meta = "".join(f'<nvpair id="m-{name}" name="{name}" value="{value}"/>' for name, value in (("promotable", "true"), ("clone-max", "2")))
+    meta = "".join(
+        f'<nvpair id="m-{name}" name="{name}" value="{value}"/>'
+        for name, value in (("promotable", "true"), ("clone-max", "2"))
+    )
     inner = '<operations><op id="s-m" name="monitor" interval="10s" role="Promoted"/></operations>'
     clone = f'<clone id="ms"><meta_attributes id="m">{meta}</meta_attributes>{primitive("s", inner)}</clone>'
     best = (

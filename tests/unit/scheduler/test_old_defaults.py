@@ -9,7 +9,9 @@ from tests.unit.scheduler.test_schedule import actions
 
 
 @pytest.mark.parametrize(("schema", "moves"), [("pacemaker-2.0", False), ("pacemaker-3.0", True)])
-def test_a_service_stays_by_the_stickiness_that_an_old_configuration_has_among_the_cluster_options(schema: str, moves: bool) -> None:
+def test_a_service_stays_by_the_stickiness_that_an_old_configuration_has_among_the_cluster_options(
+    schema: str, moves: bool
+) -> None:
     status = {1: history("vip", ("monitor", 0, 7)), 2: history("vip", ("start", 0, 0))}
     better = '<rsc_location id="l" rsc="vip" node="n1" score="50"/>'
     root = live_cib(primitive("vip"), better, options={"default-resource-stickiness": "100"}, nodes=2, status=status)

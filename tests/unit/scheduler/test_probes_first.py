@@ -19,8 +19,13 @@ def waits_for(version: str, notify: str, known: str, here: str = "", **partition
     databases = clone("ms", primitive("db"), promotable="true", notify=notify)
     order = ordered("ms", "app", 'first-action="promote" then-action="start"')
     status = {1: history("app", ("start", 0, 0)) + here, 2: history("app", ("monitor", 0, 7)) + known}
-    root = live_cib(databases + primitive("app"), order + colocated("app", "ms", "INFINITY", 'with-rsc-role="Promoted"'),
-               options={"dc-version": version, "no-quorum-policy": "freeze"}, nodes=2, status=status)
+    root = live_cib(
+        databases + primitive("app"),
+        order + colocated("app", "ms", "INFINITY", 'with-rsc-role="Promoted"'),
+        options={"dc-version": version, "no-quorum-policy": "freeze"},
+        nodes=2,
+        status=status,
+    )
     root.attrib.update({name.replace("_", "-"): value for name, value in partition.items()})
     graph = schedule(promotion(root, {1: {"master-db": "10"}, 2: {"master-db": "5"}}), NOW).graph
     by_id = {action.id: action for synapse in graph.synapses for action in synapse.actions}
@@ -45,16 +50,20 @@ def test_files_of_pacemaker_are_planned_as_it_does() -> None:
     assert waits_for("2.1.5", "true", "") == set()
 
 
-
 @pytest.mark.parametrize(("version", "looked_for"), [("quorate-0.1.0", {"n1"}), ("2.1.5", set())])
-def test_nobody_is_promoted_while_a_node_in_maintenance_may_have_the_promoted_one(version: str, looked_for: set[str]) -> None:
+def test_nobody_is_promoted_while_a_node_in_maintenance_may_have_the_promoted_one(
+    version: str, looked_for: set[str]
+) -> None:
     """Nothing is started there, so the promotion waits for no start."""
     databases = clone("ms", primitive("db"), promotable="true")
     root = live_cib(databases, options={"dc-version": version}, nodes=2, status={2: history("db", ("start", 0, 0))})
     scores = {1: {"master-db": "10", "maintenance": "true"}, 2: {"master-db": "5"}}
     graph = schedule(promotion(root, scores), NOW).graph
     by_id = {action.id: (action, synapse) for synapse in graph.synapses for action in synapse.actions}
-    before, work = set(), [id for id, (action, _) in by_id.items() if action.operation == "promote" and action.node == "n2"]
+    before, work = (
+        set(),
+        [id for id, (action, _) in by_id.items() if action.operation == "promote" and action.node == "n2"],
+    )
     assert work
     while work:
         one = work.pop()
@@ -66,25 +75,38 @@ def test_nobody_is_promoted_while_a_node_in_maintenance_may_have_the_promoted_on
 @pytest.mark.parametrize("is_under_way", [False, True], ids=["asked for next", "under way"])
 def test_what_is_looked_for_stops_nobody_whom_it_would_not_have_moved(is_under_way: bool) -> None:
     """After a refresh, the database would go to n2, though it may run on n1 and would stay there."""
-    database = primitive("db", '<meta_attributes id="m"><nvpair id="m1" name="resource-stickiness" value="500"/></meta_attributes>')
+    database = primitive(
+        "db", '<meta_attributes id="m"><nvpair id="m1" name="resource-stickiness" value="500"/></meta_attributes>'
+    )
     constraints = colocated("app", "db", "INFINITY") + '<rsc_location id="l" rsc="db" node="n2" score="100"/>'
-    status = {1: history("app", ("start", 0, 0)), 2: history("app", ("monitor", 0, 7)) + history("db", ("monitor", 0, 7))}
+    status = {
+        1: history("app", ("start", 0, 0)),
+        2: history("app", ("monitor", 0, 7)) + history("db", ("monitor", 0, 7)),
+    }
     if not is_under_way:
         status[1] += history("db").replace(">", ' sought="true">', 1)
-    root = live_cib(database + primitive("app"), constraints, options={"dc-version": "quorate-0.1.0"}, nodes=2, status=status)
+    root = live_cib(
+        database + primitive("app"), constraints, options={"dc-version": "quorate-0.1.0"}, nodes=2, status=status
+    )
     plan = Plan(begun(root, ("db", "monitor", "n1")) if is_under_way else root)
     assert plan.waits(plan.get("app_stop_0"), plan.get("db_monitor_0", "n1"))
 
 
 @pytest.mark.parametrize("why", ["failed", "moves"])
 @pytest.mark.parametrize("is_sought", [True, False], ids=["refreshed", "never looked for"])
-@pytest.mark.parametrize("needs", [colocated("app", "db", "INFINITY"), ordered("db", "app")], ids=["colocated", "ordered"])
-def test_what_is_looked_for_over_a_new_connection_does_not_hold_up_the_end_of_the_old_one(why: str, is_sought: bool, needs: str) -> None:
+@pytest.mark.parametrize(
+    "needs", [colocated("app", "db", "INFINITY"), ordered("db", "app")], ids=["colocated", "ordered"]
+)
+def test_what_is_looked_for_over_a_new_connection_does_not_hold_up_the_end_of_the_old_one(
+    why: str, is_sought: bool, needs: str
+) -> None:
     """The connection to the remote node ends after the stops there, and the probe there waits for the next connection."""
     remote = 'class="ocf" provider="pacemaker" type="remote"'
     monitored = '<operations><op id="o" name="monitor" interval="10s"/></operations>'
     moves = '<rsc_location id="f" rsc="far" node="n1" score="-INFINITY"/>' if why == "moves" else ""
-    connected = history("far", ("start", 0, 0), *([("monitor", 10_000, 1)] if why == "failed" else [])).replace(DUMMY, remote)
+    connected = history("far", ("start", 0, 0), *([("monitor", 10_000, 1)] if why == "failed" else [])).replace(
+        DUMMY, remote
+    )
     elsewhere = history("db", ("monitor", 0, 7)) + history("app", ("monitor", 0, 7))
     root = live_cib(
         primitive("db") + primitive("app") + f'<primitive id="far" {remote}>{monitored}</primitive>',
@@ -95,7 +117,9 @@ def test_what_is_looked_for_over_a_new_connection_does_not_hold_up_the_end_of_th
     )
     there = history("app", ("start", 0, 0)) + (history("db").replace(">", ' sought="true">', 1) if is_sought else "")
     known = f'<lrm id="far"><lrm_resources>{there}</lrm_resources></lrm>'
-    root.find("status").append(etree.fromstring(f'<node_state id="far" uname="far" remote_node="true" in_ccm="true">{known}</node_state>'))
+    root.find("status").append(
+        etree.fromstring(f'<node_state id="far" uname="far" remote_node="true" in_ccm="true">{known}</node_state>')
+    )
     plan = Plan(root)
     probe = plan.get("db_monitor_0", "far")
     assert plan.find("far_stop_0", "n1")
@@ -108,7 +132,9 @@ BESIDE = colocated("web", "g", "INFINITY") + colocated("app", "web", "INFINITY")
 
 @pytest.mark.parametrize("is_under_way", [False, True], ids=["asked for next", "under way"])
 @pytest.mark.parametrize(("constraints", "home"), [(CHAIN + BESIDE, 1), (CHAIN, 2)], ids=["beside it", "elsewhere"])
-def test_what_needs_the_service_by_another_one_waits_for_the_probe_too(is_under_way: bool, constraints: str, home: int) -> None:
+def test_what_needs_the_service_by_another_one_waits_for_the_probe_too(
+    is_under_way: bool, constraints: str, home: int
+) -> None:
     """The database is the last of a group; `web` stands on the group, and `app` on `web`."""
     resources = f'<group id="g">{primitive("ip")}{primitive("db")}</group>{primitive("web")}{primitive("app")}'
     absent = "".join(history(name, ("monitor", 0, 7)) for name in ("web", "app"))
@@ -130,7 +156,9 @@ def test_nothing_is_demoted_for_a_service_that_a_new_manager_has_yet_to_find(our
     sought = history("ip").replace(">", ' sought="true">', 1) + history("db").replace(">", ' sought="true">', 1)
     options = {"dc-version": "quorate-0.1.0"} if ours == "by its version" else {}
     databases = clone("ms", primitive("db"), promotable="true")
-    root = live_cib(databases + primitive("ip"), ordered("ip", "ms"), options=options, nodes=2, status={1: known, 2: sought})
+    root = live_cib(
+        databases + primitive("ip"), ordered("ip", "ms"), options=options, nodes=2, status={1: known, 2: sought}
+    )
     for state in root.iterfind("status/node_state") if ours == "by its nodes" else ():
         state.set("crm-debug-origin", "quorate")
     plan = Plan(promotion(root, {1: {"master-db": "10"}, 2: {"master-db": "5"}}))

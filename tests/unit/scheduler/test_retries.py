@@ -16,21 +16,30 @@ DEVICE = 'class="stonith" type="fence_ipmilan"'
 OURS = {"dc-version": "quorate-0.1.0", "fencing-enabled": "false"}
 
 
-def refused(agent: str, age: int, *, meta: str = "", options: dict[str, str] | None = None, stop_rc: int = 0) -> etree._Element:
+def refused(
+    agent: str, age: int, *, meta: str = "", options: dict[str, str] | None = None, stop_rc: int = 0
+) -> etree._Element:
     """One node, on which `a` could not be started `age` seconds ago."""
     pair = f'<meta_attributes id="a-m"><nvpair id="a-t" name="{meta}" value="0"/></meta_attributes>' if meta else ""
-    entry = '<lrm_rsc_op id="{}" operation="{}" interval="0" op-status="0" rc-code="{}" call-id="{}" transition-key="1:1:0:u" ' \
-            f'transition-magic="0:{{}};1:1:0:u" last-rc-change="{NOW - age}" crm_feature_set="3.19.0"/>'
+    entry = (
+        '<lrm_rsc_op id="{}" operation="{}" interval="0" op-status="0" rc-code="{}" call-id="{}" transition-key="1:1:0:u" '
+        f'transition-magic="0:{{}};1:1:0:u" last-rc-change="{NOW - age}" crm_feature_set="3.19.0"/>'
+    )
     history = (
         f'<lrm_resource id="a" {agent}>{entry.format("a_last_failure_0", "start", 5, 1, 5)}'
-        f'{entry.format("a_last_0", "stop", stop_rc, 2, stop_rc)}</lrm_resource>'
-    )  # fmt: skip
-    root = live_cib(f'<primitive id="a" {agent}>{pair}</primitive>', nodes=1, status={1: history}, options=options or OURS)
+        f"{entry.format('a_last_0', 'stop', stop_rc, 2, stop_rc)}</lrm_resource>"
+    )
+    root = live_cib(
+        f'<primitive id="a" {agent}>{pair}</primitive>', nodes=1, status={1: history}, options=options or OURS
+    )
     state = root.find("status/node_state")
     block = etree.SubElement(etree.SubElement(state, "transient_attributes", id="1"), "instance_attributes", id="s")
     failed = ["start_0", *(["stop_0"] if stop_rc else [])]
-    for name, value in [(f"{what}-a#{each}", value) for each in failed
-                        for what, value in (("fail-count", "INFINITY"), ("last-failure", str(NOW - age)))]:  # fmt: skip
+    for name, value in [
+        (f"{what}-a#{each}", value)
+        for each in failed
+        for what, value in (("fail-count", "INFINITY"), ("last-failure", str(NOW - age)))
+    ]:
         etree.SubElement(block, "nvpair", id=name, name=name, value=value)
     return root
 

@@ -15,32 +15,45 @@ STATE = 'in_ccm="true" crmd="online" join="member" expected="member"'
 
 def decide(resources: str, constraints: str, nodes: int = 2) -> Schedule:
     states = "".join(build.node_state(n) for n in range(1, nodes + 1))
-    text = build.cib_xml(resources, constraints, options={"fencing-enabled": "false"}, nodes=nodes, status=states, header=build.QUORATE)
+    text = build.cib_xml(
+        resources, constraints, options={"fencing-enabled": "false"}, nodes=nodes, status=states, header=build.QUORATE
+    )
     return schedule(etree.fromstring(text), NOW)
 
 
 def clone(name: str) -> str:
-    return (f'<clone id="{name}"><meta_attributes id="{name}-t"><nvpair id="{name}-i" name="interleave" value="true"/>'
-            f'</meta_attributes>{monitored(f"{name}p")}</clone>')
+    return (
+        f'<clone id="{name}"><meta_attributes id="{name}-t"><nvpair id="{name}-i" name="interleave" value="true"/>'
+        f"</meta_attributes>{monitored(f'{name}p')}</clone>"
+    )
 
 
 def done(result: Schedule) -> set[tuple[str, str | None]]:
-    return {(action.key, action.node) for synapse in result.graph.synapses for action in synapse.actions
-            if not action.key.endswith("monitor_0")}
+    return {
+        (action.key, action.node)
+        for synapse in result.graph.synapses
+        for action in synapse.actions
+        if not action.key.endswith("monitor_0")
+    }
 
 
 def test_clones_that_must_not_meet_do_not() -> None:
     result = done(decide(clone("a") + clone("b"), '<rsc_colocation id="c" rsc="b" with-rsc="a" score="-INFINITY"/>'))
-    assert {("ap_start_0", "n1"), ("ap_start_0", "n2")} <= {(key.replace(":0", "").replace(":1", ""), node) for key, node in result}
+    assert {("ap_start_0", "n1"), ("ap_start_0", "n2")} <= {
+        (key.replace(":0", "").replace(":1", ""), node) for key, node in result
+    }
     assert not [key for key, _ in result if key.startswith("bp")]
 
 
 def test_what_waits_for_a_start_that_a_colocation_blocks_waits() -> None:
     stopped = '<meta_attributes id="t"><nvpair id="ts" name="target-role" value="Stopped"/></meta_attributes>'
-    result = done(decide(
-        monitored("a", stopped) + monitored("b") + monitored("c") + monitored("d"),
-        '<rsc_order id="o1" first="a" then="b"/><rsc_colocation id="c1" rsc="c" with-rsc="b" score="INFINITY"/>'
-        '<rsc_order id="o2" first="c" then="d"/>'))
+    result = done(
+        decide(
+            monitored("a", stopped) + monitored("b") + monitored("c") + monitored("d"),
+            '<rsc_order id="o1" first="a" then="b"/><rsc_colocation id="c1" rsc="c" with-rsc="b" score="INFINITY"/>'
+            '<rsc_order id="o2" first="c" then="d"/>',
+        )
+    )
     assert not [key for key, _ in result if key.startswith(("a_", "b_", "c_", "d_"))]
 
 

@@ -28,8 +28,11 @@ def test_starts_after_probing_everywhere() -> None:
 
 
 def test_nothing_to_do_when_all_is_well() -> None:
-    status = {1: history("a", ("monitor", 0, 7), ("start", 0, 0)), 2: history("a", ("monitor", 0, 7)),
-              3: history("a", ("monitor", 0, 7))}
+    status = {
+        1: history("a", ("monitor", 0, 7), ("start", 0, 0)),
+        2: history("a", ("monitor", 0, 7)),
+        3: history("a", ("monitor", 0, 7)),
+    }
     assert actions(live_cib(primitive("a"), status=status)) == set()
 
 
@@ -52,8 +55,11 @@ def test_group_stays_together_in_order() -> None:
 
 def test_failed_monitor_recovers() -> None:
     monitor = '<operations><op id="o" name="monitor" interval="10s"/></operations>'
-    status = {1: history("a", ("start", 0, 0), ("monitor", 10_000, 1)), 2: history("a", ("monitor", 0, 7)),
-              3: history("a", ("monitor", 0, 7))}
+    status = {
+        1: history("a", ("start", 0, 0), ("monitor", 10_000, 1)),
+        2: history("a", ("monitor", 0, 7)),
+        3: history("a", ("monitor", 0, 7)),
+    }
     done = actions(live_cib(primitive("a", monitor), status=status))
     assert {("a_stop_0", "n1"), ("a_start_0", "n1")} <= done
 
@@ -61,8 +67,11 @@ def test_failed_monitor_recovers() -> None:
 def test_lost_node_is_fenced_before_recovery() -> None:
     fence = '<primitive id="f" class="stonith" type="fence_x"/>'
     lost = 'in_ccm="false" crmd="offline" join="down" expected="member"'
-    status = {1: history("a", ("start", 0, 0)), 2: history("a", ("monitor", 0, 7)) + history("f", ("start", 0, 0)),
-              3: history("a", ("monitor", 0, 7)) + history("f", ("monitor", 0, 7))}
+    status = {
+        1: history("a", ("start", 0, 0)),
+        2: history("a", ("monitor", 0, 7)) + history("f", ("start", 0, 0)),
+        3: history("a", ("monitor", 0, 7)) + history("f", ("monitor", 0, 7)),
+    }
     root = live_cib(fence + primitive("a"), options={"fencing-enabled": "true"}, status=status, states={1: lost})
     graph = schedule(root, NOW).graph
     fencing = next(a for s in graph.synapses for a in s.actions if a.operation == "stonith")
@@ -110,12 +119,16 @@ def test_graph_survives_its_xml() -> None:
     graph = schedule(live_cib(primitive("a") + primitive("b")), NOW).graph
     again = from_element(to_element(graph))
     assert [(a.key, a.node, s.inputs) for s in again.synapses for a in s.actions] == [
-        (a.key, a.node, s.inputs) for s in graph.synapses for a in s.actions]
+        (a.key, a.node, s.inputs) for s in graph.synapses for a in s.actions
+    ]
 
 
 def test_bad_input_is_told() -> None:
-    root = live_cib(primitive("a"), '<rsc_location id="l" rsc="ghost" node="n1" score="1"/>'
-                               '<rsc_colocation id="c" rsc="a" with-rsc="a" score="lots"/>')
+    root = live_cib(
+        primitive("a"),
+        '<rsc_location id="l" rsc="ghost" node="n1" score="1"/>'
+        '<rsc_colocation id="c" rsc="a" with-rsc="a" score="lots"/>',
+    )
     codes = {message.code for message in schedule(root, NOW).messages}
     assert {"constraint-resource", "score"} <= codes
 

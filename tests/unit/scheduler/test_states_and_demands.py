@@ -22,7 +22,9 @@ LOST = 'in_ccm="false" crmd="offline" join="down" expected="member"'
 def transient(root: etree._Element, node: int, name: str, value: str) -> etree._Element:
     state = root.find(f"status/node_state[@id='{node}']")
     assert state is not None
-    block = etree.SubElement(etree.SubElement(state, "transient_attributes", id=str(node)), "instance_attributes", id="t")
+    block = etree.SubElement(
+        etree.SubElement(state, "transient_attributes", id=str(node)), "instance_attributes", id="t"
+    )
     etree.SubElement(block, "nvpair", id=f"t-{name}", name=name, value=value)
     return root
 
@@ -31,18 +33,19 @@ def fenced(root: etree._Element) -> dict[str, Said]:
     return {node.name: node.fence_reason or "" for node in unpack(root, NOW).nodes if node.unclean}
 
 
-# ---- nodes ------------------------------------------------------------------------------------------------------
-
-
 def test_a_node_whose_fencing_was_asked_for_is_fenced_while_it_joins_too() -> None:
     def asked(state: str) -> dict[str, Said]:
         return fenced(transient(live_cib(FENCER, options=FENCING, nodes=2, states={2: state}), 2, "terminate", "true"))
 
-    assert asked(UP) == asked(UP.replace('expected="member"', 'expected="down"')) == {"n2": say("reasons.peer-requested")}
+    assert (
+        asked(UP) == asked(UP.replace('expected="member"', 'expected="down"')) == {"n2": say("reasons.peer-requested")}
+    )
     assert asked(LOST) == {}  # that is done
 
 
-@pytest.mark.parametrize(("expected", "since", "is_fenced"), [("down", 700, True), ("down", 500, False), ("member", 500, True)])
+@pytest.mark.parametrize(
+    ("expected", "since", "is_fenced"), [("down", 700, True), ("down", 500, False), ("member", 500, True)]
+)
 def test_a_node_that_is_late_in_joining_is_fenced(expected: str, since: int, is_fenced: bool) -> None:
     state = f'in_ccm="{NOW - since}" crmd="0" join="down" expected="{expected}"'
     root = live_cib(FENCER, options={**FENCING, "node-pending-timeout": "10min"}, nodes=2, states={2: state})
@@ -53,8 +56,13 @@ def test_only_a_lost_node_has_the_head_start_of_what_it_runs() -> None:
     important = primitive("a", '<meta_attributes id="m"><nvpair id="p" name="priority" value="5"/></meta_attributes>')
 
     def delay(state: str) -> str | None:
-        root = live_cib(important + FENCER, options={**FENCING, "priority-fencing-delay": "15s"}, nodes=2,
-                   status={2: history("a", ("start", 0, 0))}, states={2: state})
+        root = live_cib(
+            important + FENCER,
+            options={**FENCING, "priority-fencing-delay": "15s"},
+            nodes=2,
+            status={2: history("a", ("start", 0, 0))},
+            states={2: state},
+        )
         ws = schedule(root, NOW).working_set
         assert ws is not None
         return ws.fence_actions["stonith-n2-reboot"].meta.get("priority-fencing-delay")
@@ -67,7 +75,8 @@ def test_a_remote_node_is_unclean_also_when_its_connection_is_unmanaged() -> Non
     pairs = '<meta_attributes id="i"><nvpair id="p" name="is-managed" value="false"/></meta_attributes>'
     root = with_remote(history("a", ("start", 0, 0), ("monitor", 10_000, 1)), attributes=pairs)
     root.find(".//primitive[@id='a']").append(
-        etree.fromstring('<operations><op id="m" name="monitor" interval="10s" on-fail="fence"/></operations>'))
+        etree.fromstring('<operations><op id="m" name="monitor" interval="10s" on-fail="fence"/></operations>')
+    )
     assert unpack(root, NOW).node_by_name["r"].unclean
 
 
@@ -85,8 +94,12 @@ def test_attributes_of_a_remote_node_count_once_it_is_connected() -> None:
     def standby(running: bool) -> bool:
         root = with_remote(running=running)
         state = root.find("status/node_state[@id='r']")
-        state.append(etree.fromstring('<transient_attributes id="r"><instance_attributes id="x"><nvpair id="y" name="standby" '
-                                      'value="true"/></instance_attributes></transient_attributes>'))
+        state.append(
+            etree.fromstring(
+                '<transient_attributes id="r"><instance_attributes id="x"><nvpair id="y" name="standby" '
+                'value="true"/></instance_attributes></transient_attributes>'
+            )
+        )
         root.find(".//nvpair[@name='fencing-enabled']").set("value", "false")
         return unpack(root, NOW).node_by_name["r"].standby
 
@@ -94,11 +107,10 @@ def test_attributes_of_a_remote_node_count_once_it_is_connected() -> None:
     assert not standby(False)
 
 
-# ---- history ----------------------------------------------------------------------------------------------------
-
-
 def test_entries_that_tell_nothing_of_the_state_leave_it() -> None:
-    root = live_cib(primitive("a"), nodes=1, status={1: history("a", ("stop", 0, 0), ("reload-agent", 0, 0), ("start", 0, 0))})
+    root = live_cib(
+        primitive("a"), nodes=1, status={1: history("a", ("stop", 0, 0), ("reload-agent", 0, 0), ("start", 0, 0))}
+    )
     start = root.find(".//lrm_rsc_op[@operation='start']")
     start.set("op-status", "1")  # cancelled
     assert unpack(root, NOW).resource_by_id["a"].role is Role.STOPPED
@@ -136,15 +148,17 @@ def test_a_copy_on_a_lost_node_is_one_too_many_only_for_what_waits_for_fencing()
         pairs = {"multiple-active": "block", "requires": requires}
         inner = "".join(f'<nvpair id="a-{name}" name="{name}" value="{value}"/>' for name, value in pairs.items())
         ran = history("a", ("start", 0, 0))
-        root = live_cib(primitive("a", f'<meta_attributes id="m">{inner}</meta_attributes>') + FENCER, options=FENCING, nodes=3,
-                   status={1: ran, 2: ran}, states={2: LOST})
+        root = live_cib(
+            primitive("a", f'<meta_attributes id="m">{inner}</meta_attributes>') + FENCER,
+            options=FENCING,
+            nodes=3,
+            status={1: ran, 2: ran},
+            states={2: LOST},
+        )
         return unpack(root, NOW).resource_by_id["a"].blocked
 
     assert blocked("fencing")
     assert not blocked("quorum")
-
-
-# ---- demands ----------------------------------------------------------------------------------------------------
 
 
 def demand(task: str, on_fail: str, *, interval: int = 0, role: str = "", more: str = "") -> OnFail:
@@ -164,8 +178,10 @@ def test_a_demand_that_an_operation_cannot_have_gives_way_to_its_default() -> No
 
 
 def test_a_demote_follows_the_last_monitor_of_the_promoted_role() -> None:
-    monitors = "".join(f'<op id="m{n}" name="monitor" role="Promoted" interval="{n}s" on-fail="{text}"/>'
-                       for n, text in ((10, "fence"), (11, "standby"), (12, "demote")))
+    monitors = "".join(
+        f'<op id="m{n}" name="monitor" role="Promoted" interval="{n}s" on-fail="{text}"/>'
+        for n, text in ((10, "fence"), (11, "standby"), (12, "demote"))
+    )
     assert demand("demote", "", more=monitors) is OnFail.STANDBY
 
 
@@ -183,18 +199,19 @@ def test_unfencing_anywhere_is_what_everything_waits_for() -> None:
     def requires(resources: str) -> Requires:
         return unpack(live_cib(resources, options=FENCING), NOW).resource_by_id["a"].requires
 
-    device = FENCER.replace("/>", '><meta_attributes id="m"><nvpair id="p" name="provides" value="unfencing"/></meta_attributes>'
-                            "</primitive>")
+    device = FENCER.replace(
+        "/>",
+        '><meta_attributes id="m"><nvpair id="p" name="provides" value="unfencing"/></meta_attributes></primitive>',
+    )
     assert requires(primitive("a") + device) is Requires.UNFENCING  # also of those that stand before the device
     assert requires(primitive("a") + FENCER) is Requires.FENCING
 
 
-# ---- constraints ------------------------------------------------------------------------------------------------
-
-
 def test_the_score_of_a_set_goes_before_that_of_its_location() -> None:
-    where = ('<rsc_location id="l" node="n1" score="5"><resource_set id="s" score="70"><resource_ref id="a"/></resource_set>'
-             "</rsc_location>")
+    where = (
+        '<rsc_location id="l" node="n1" score="5"><resource_set id="s" score="70"><resource_ref id="a"/></resource_set>'
+        "</rsc_location>"
+    )
     ws = schedule(live_cib(primitive("a"), where), NOW).working_set
     assert ws is not None
     assert ws.resource_by_id["a"].allowed[ws.node_by_name["n1"].index] == 70
@@ -207,8 +224,10 @@ def test_an_unknown_loss_policy_is_no_licence_to_run_without_the_ticket() -> Non
 
 
 def test_what_is_no_ocf_agent_is_not_promoted() -> None:
-    clone = ('<clone id="c"><meta_attributes id="m"><nvpair id="p" name="promotable" value="true"/></meta_attributes>'
-             '<primitive id="a" class="systemd" type="x"/></clone>')
+    clone = (
+        '<clone id="c"><meta_attributes id="m"><nvpair id="p" name="promotable" value="true"/></meta_attributes>'
+        '<primitive id="a" class="systemd" type="x"/></clone>'
+    )
     ws = unpack(live_cib(clone), NOW)
     assert "c" not in ws.resource_by_id
     assert [message.code for message in ws.messages] == ["clone-promotable"]
@@ -220,23 +239,32 @@ def test_a_guests_state_is_no_state_of_a_remote_node() -> None:
     started = history("vm", ("start", 0, 0)) + history("g", ("start", 0, 0)).replace('type="Dummy"', 'type="remote"')
     root = live_cib(host + primitive("a"), nodes=1, status={1: started})
     state = etree.fromstring(remote_state("g"))
-    state.append(etree.fromstring('<transient_attributes id="g"><instance_attributes id="x"><nvpair id="y" '
-                                  'name="resource-discovery-enabled" value="false"/></instance_attributes></transient_attributes>'))
+    state.append(
+        etree.fromstring(
+            '<transient_attributes id="g"><instance_attributes id="x"><nvpair id="y" '
+            'name="resource-discovery-enabled" value="false"/></instance_attributes></transient_attributes>'
+        )
+    )
     root.find("status").append(state)
     assert not unpack(root, NOW).node_by_name["g"].discovery_enabled
 
 
 def test_a_set_without_a_sequence_keeps_nobody_apart() -> None:
     def starts(sequential: str) -> int:
-        apart = (f'<rsc_colocation id="c" score="-INFINITY"><resource_set id="s" sequential="{sequential}"><resource_ref id="a"/>'
-                 '<resource_ref id="b"/></resource_set></rsc_colocation>')
-        return len([key for key, _ in actions(live_cib(primitive("a") + primitive("b"), apart, nodes=1)) if key.endswith("start_0")])
+        apart = (
+            f'<rsc_colocation id="c" score="-INFINITY"><resource_set id="s" sequential="{sequential}"><resource_ref id="a"/>'
+            '<resource_ref id="b"/></resource_set></rsc_colocation>'
+        )
+        return len(
+            [
+                key
+                for key, _ in actions(live_cib(primitive("a") + primitive("b"), apart, nodes=1))
+                if key.endswith("start_0")
+            ]
+        )
 
     assert starts("false") == 2
     assert starts("true") == 1
-
-
-# ---- failures that are forgotten ---------------------------------------------------------------------------------
 
 
 def failed_start(digest: str) -> etree._Element:

@@ -9,10 +9,18 @@ from quorate.model.rules import RuleInput, evaluate_rule
 from quorate.model.time import Duration, add_duration, parse_duration, parse_interval_ms, parse_moment
 
 
-@pytest.mark.parametrize(("text", "seconds"), [
-    ("1970-01-01", 0), ("1970-01-02T01:00:00Z", 90_000), ("2005-020T12:30", 1_106_224_200), ("2005-020", 1_106_179_200),
-    ("2024-W01-1", 1_704_067_200), ("20240101T000000Z", 1_704_067_200), ("2024-01-01 01:00:00+01:00", 1_704_067_200),
-])
+@pytest.mark.parametrize(
+    ("text", "seconds"),
+    [
+        ("1970-01-01", 0),
+        ("1970-01-02T01:00:00Z", 90_000),
+        ("2005-020T12:30", 1_106_224_200),
+        ("2005-020", 1_106_179_200),
+        ("2024-W01-1", 1_704_067_200),
+        ("20240101T000000Z", 1_704_067_200),
+        ("2024-01-01 01:00:00+01:00", 1_704_067_200),
+    ],
+)
 def test_dates_and_times_are_parsed(text: str, seconds: int) -> None:
     assert parse_moment(text) == seconds
 
@@ -29,9 +37,18 @@ def test_durations_are_parsed_and_added_by_the_calendar() -> None:
     assert add_duration(january, parse_duration("P1M")) == parse_moment("2024-02-29")
 
 
-@pytest.mark.parametrize(("text", "ms"), [
-    ("10", 10_000), ("10s", 10_000), ("200ms", 200), ("2min", 120_000), ("1h", 3_600_000), ("PT1M", 60_000), ("x", None),
-])
+@pytest.mark.parametrize(
+    ("text", "ms"),
+    [
+        ("10", 10_000),
+        ("10s", 10_000),
+        ("200ms", 200),
+        ("2min", 120_000),
+        ("1h", 3_600_000),
+        ("PT1M", 60_000),
+        ("x", None),
+    ],
+)
 def test_intervals_are_parsed_to_milliseconds(text: str, ms: int | None) -> None:
     assert parse_interval_ms(text) == ms
 
@@ -43,14 +60,18 @@ def holds(rule: str, attributes: dict[str, str], now: int = 0) -> bool:
 def test_expressions_compare_node_attributes() -> None:
     lower = '<rule id="r"><expression id="e" attribute="a" operation="lt" value="10"/></rule>'
     assert holds(lower, {"a": "9"}) and not holds(lower, {"a": "11"}) and not holds(lower, {})
-    either = ('<rule id="r" boolean-op="or"><expression id="e" attribute="a" operation="defined"/>'
-              '<expression id="f" attribute="#uname" operation="eq" value="n1"/></rule>')
+    either = (
+        '<rule id="r" boolean-op="or"><expression id="e" attribute="a" operation="defined"/>'
+        '<expression id="f" attribute="#uname" operation="eq" value="n1"/></rule>'
+    )
     assert holds(either, {"#uname": "n1"}) and not holds(either, {"#uname": "n2"})
 
 
 def test_dates_say_when_they_change() -> None:
-    rule = etree.fromstring('<rule id="r"><date_expression id="d" operation="in_range" start="1970-01-02"><duration '
-                            'id="u" days="1"/></date_expression></rule>')
+    rule = etree.fromstring(
+        '<rule id="r"><date_expression id="d" operation="in_range" start="1970-01-02"><duration '
+        'id="u" days="1"/></date_expression></rule>'
+    )
     early = RuleInput(now=10)
     assert not evaluate_rule(rule, early) and early.next_change == 86_400
     within = RuleInput(now=90_000)

@@ -16,8 +16,9 @@ ABSENT = {n: history("a", ("monitor", 0, 7)) for n in (1, 2, 3)}
 PROMOTABLE = (
     '<clone id="ms"><meta_attributes id="m"><nvpair id="m1" name="promotable" value="true"/>'
     '<nvpair id="m2" name="notify" value="true"/><nvpair id="m3" name="clone-max" value="2"/></meta_attributes>'
-    + primitive("s") + "</clone>"
-)  # fmt: skip
+    + primitive("s")
+    + "</clone>"
+)
 BEHIND = (
     '<rsc_order id="o" first="ms" first-action="promote" then="after" then-action="start"/>'
     '<rsc_colocation id="c" rsc="after" with-rsc="ms" with-rsc-role="Promoted" score="INFINITY"/>'
@@ -31,9 +32,20 @@ def begun(root: etree._Element, *operations: tuple[str, str, str], **meta: str) 
     document = Cib.parse(etree.tostring(root))
     for number, (name, task, node) in enumerate(operations, 9):
         request = ActionRequest(
-            key=f"9:{number}:0:{task}-{node}", node=node, executor=node, resource=name, agent_class="ocf", provider="pacemaker",
-            agent="Dummy", operation=task, interval_ms=0, timeout_ms=20_000, target_rc=0, parameters={}, meta=meta,
-        )  # fmt: skip
+            key=f"9:{number}:0:{task}-{node}",
+            node=node,
+            executor=node,
+            resource=name,
+            agent_class="ocf",
+            provider="pacemaker",
+            agent="Dummy",
+            operation=task,
+            interval_ms=0,
+            timeout_ms=20_000,
+            target_rc=0,
+            parameters={},
+            meta=meta,
+        )
         assert record_pending(document, request)
     return etree.fromstring(document.serialize())
 
@@ -203,7 +215,9 @@ UNMANAGED = '<meta_attributes id="um"><nvpair id="um1" name="is-managed" value="
 
 def test_what_is_unmanaged_in_the_midst_of_its_promotion_is_awaited_all_the_same() -> None:
     status = {n: text + history("after", ("monitor", 0, 7)) for n, text in both("s", ("start", 0, 0)).items()}
-    promotable = PROMOTABLE.replace('<nvpair id="m3"', '<nvpair id="um" name="is-managed" value="false"/><nvpair id="m3"')
+    promotable = PROMOTABLE.replace(
+        '<nvpair id="m3"', '<nvpair id="um" name="is-managed" value="false"/><nvpair id="m3"'
+    )
     root = live_cib(promotable + primitive("after"), BEHIND + BEST.format(1), status=status)
     plan = Plan(begun(root, ("s", "promote", "n1")))
     promote = next(one for one in plan.actions if one.under_way)
@@ -225,6 +239,8 @@ def test_what_migrates_away_from_a_node_that_is_lost_is_stopped_where_it_was_goi
     status = {1: history("a", ("monitor", 0, 7), ("start", 0, 0)), 2: ABSENT[2], 3: ABSENT[3]}
     elsewhere = '<rsc_location id="l" rsc="a" node="n3" score="100"/>'
     fencing = '<primitive id="power" class="stonith" type="fence_dummy"/>'
-    root = live_cib(primitive("a") + fencing, elsewhere, options={"fencing-enabled": "true"}, status=status, states=lost)
+    root = live_cib(
+        primitive("a") + fencing, elsewhere, options={"fencing-enabled": "true"}, status=status, states=lost
+    )
     plan = Plan(begun(root, ("a", "migrate_to", "n1"), migrate_source="n1", migrate_target="n2"))
     assert plan.waits(plan.get("a_start_0", "n3"), plan.get("a_stop_0", "n2"))

@@ -16,7 +16,9 @@ WINDOW = 40  # seconds in which all of these turn
 def failed(*failures: tuple[str, int, int], kept: bool = True, **values: str) -> etree._Element:
     """`a` has failed on n1: (operation, interval, seconds ago)."""
     inner = meta("a", failure_timeout="15s", **values) + operations(op("a"))
-    root = live_cib(primitive("a", inner), nodes=2, status={1: history("a", ("start", 0, 0), ("monitor", 10_000, 7)), 2: ""})
+    root = live_cib(
+        primitive("a", inner), nodes=2, status={1: history("a", ("start", 0, 0), ("monitor", 10_000, 7)), 2: ""}
+    )
     state = root.find("status/node_state")
     held = etree.SubElement(etree.SubElement(state, "transient_attributes", id="1"), "instance_attributes", id="s")
     for operation, interval, ago in failures:
@@ -31,7 +33,9 @@ def failed(*failures: tuple[str, int, int], kept: bool = True, **values: str) ->
 def placed(rule: str) -> etree._Element:
     root = live_cib(primitive("a"), nodes=1, status={1: history("a", ("start", 0, 0))})
     constraints = root.find("configuration/constraints")
-    location = etree.fromstring(f'<rsc_location id="l" rsc="a"><rule id="r" score="-INFINITY">{rule}</rule></rsc_location>')
+    location = etree.fromstring(
+        f'<rsc_location id="l" rsc="a"><rule id="r" score="-INFINITY">{rule}</rule></rsc_location>'
+    )
     constraints.append(location)
     return root
 
@@ -53,14 +57,18 @@ CASES: dict[str, Callable[[], etree._Element]] = {
     "lt": lambda: date(f'operation="lt" end="{clock(7)}"/>'),
     "gt": lambda: date(f'operation="gt" start="{clock(7)}"/>'),
     "in_range": lambda: date(f'operation="in_range" start="{clock(7)}" end="{clock(19)}"/>'),
-    "a duration": lambda: date(f'operation="in_range" start="{clock(7)}"><duration id="u" seconds="9"/></date_expression>'),
+    "a duration": lambda: date(
+        f'operation="in_range" start="{clock(7)}"><duration id="u" seconds="9"/></date_expression>'
+    ),
     "date_spec": lambda: date('operation="date_spec"><date_spec id="s" seconds="30-39"/></date_expression>'),
 }
 
 
 def decided(root: etree._Element, at: int) -> tuple[list[tuple[str, str | None]], int | None]:
     graph = schedule(root, at).graph
-    return sorted((action.key, action.node) for synapse in graph.synapses for action in synapse.actions), graph.recheck_at
+    return sorted(
+        (action.key, action.node) for synapse in graph.synapses for action in synapse.actions
+    ), graph.recheck_at
 
 
 @pytest.mark.parametrize("name", CASES)

@@ -60,7 +60,9 @@ def test_settings_survive_the_way_through_the_cib():
 def test_a_link_keeps_its_number():
     assert [link.number for link in Settings.parse(FILE, "x").links] == [0, 7, 1]
     with pytest.raises(SettingsError, match="two links have the number 0"):
-        Settings.parse(FILE.replace("number = 7", "number = 0").replace('name = "net1"', 'name = "net1"\nnumber = 0'), "x")
+        Settings.parse(
+            FILE.replace("number = 7", "number = 0").replace('name = "net1"', 'name = "net1"\nnumber = 0'), "x"
+        )
 
 
 def test_what_is_no_settings_is_refused():
@@ -72,10 +74,19 @@ def test_what_is_no_settings_is_refused():
 def test_differences_are_told_in_words():
     chosen = Settings.parse(FILE, "x")
     agreed = Agreed.of(chosen)
-    other = FILE.replace("id = 2", "id = 2\nvotes = 3").replace('"10.0.0.2"', '"10.0.0.9"').replace('name = "lock"', 'name = "locks"')
+    other = (
+        FILE.replace("id = 2", "id = 2\nvotes = 3")
+        .replace('"10.0.0.2"', '"10.0.0.9"')
+        .replace('name = "lock"', 'name = "locks"')
+    )
     other = other.replace('node = "n1"', 'node = "n1"\ntoken_ms = 2000')
     told = tuple(in_words(each) for each in differences(agreed, Agreed.of(Settings.parse(other, "x"))))
-    assert told[:4] == ("node n2 has another votes", "link net0 has another addresses", "arbiter lock is missing", "arbiter locks is added")
+    assert told[:4] == (
+        "node n2 has another votes",
+        "link net0 has another addresses",
+        "arbiter lock is missing",
+        "arbiter locks is added",
+    )
     assert "token_ms is 2000 instead of 1000" in told
     assert differences(agreed, agreed) == ()
 
@@ -84,5 +95,7 @@ def test_requests_about_settings_survive_the_socket():
     agreed = Agreed.of(Settings.parse(FILE, "x"))
     asked = protocol.SettingsChange(serial=1, request="a", next=agreed)
     assert msgspec.msgpack.decode(msgspec.msgpack.encode(asked), type=protocol.SettingsChange) == asked
-    told = protocol.SettingsReply(serial=1, agreed=agreed, nodes=(protocol.NodeSettings(node="n1", is_here=True, epoch=1, file=agreed),))
+    told = protocol.SettingsReply(
+        serial=1, agreed=agreed, nodes=(protocol.NodeSettings(node="n1", is_here=True, epoch=1, file=agreed),)
+    )
     assert msgspec.msgpack.decode(msgspec.msgpack.encode(told), type=protocol.SettingsReply) == told

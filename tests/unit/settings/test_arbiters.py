@@ -45,7 +45,10 @@ def test_lists_numbers_and_switches_become_text() -> None:
 @pytest.mark.parametrize(
     ("text", "words"),
     [
-        (LOCK.replace("url", "uri"), "line 17: arbiters[1].options.uri: an arbiter of kind lock has no such option; did you mean 'url'?"),
+        (
+            LOCK.replace("url", "uri"),
+            "line 17: arbiters[1].options.uri: an arbiter of kind lock has no such option; did you mean 'url'?",
+        ),
         ('[[arbiters]]\nname = "a"\nkind = "lock"\n', "options.url: is missing"),
         (LOCK.replace("http://10.0.0.9:7410", "10.0.0.9"), "does not begin with http:// or https://"),
         (LOCK.replace('kind = "lock"', 'kind = "lock"\nlease_ms = 6000'), "runs out before it can be renewed"),
@@ -55,8 +58,14 @@ def test_lists_numbers_and_switches_become_text() -> None:
         ("[quorum]\ntwo_node = true\n" + LOCK, "remove two_node: two nodes and one arbiter are three votes"),
         ("[quorum]\nauto_tie_breaker = true\n" + LOCK, "an arbiter that votes (office) exclude each other"),
         ('[[arbiters]]\nname = "d"\nkind = "delay"\nvotes = 1\n', "cannot grant to one side at a time"),
-        ('[[arbiters]]\nname = "d"\nkind = "delay"\noptions = { alarm_ms = 9000, takeover_ms = 5000 }\n', "after the takeover"),
-        ('[[arbiters]]\nname = "d"\nkind = "delay"\noptions = { takeover_ms = "soon" }\n', "'soon' is not a whole number"),
+        (
+            '[[arbiters]]\nname = "d"\nkind = "delay"\noptions = { alarm_ms = 9000, takeover_ms = 5000 }\n',
+            "after the takeover",
+        ),
+        (
+            '[[arbiters]]\nname = "d"\nkind = "delay"\noptions = { takeover_ms = "soon" }\n',
+            "'soon' is not a whole number",
+        ),
         ('[[arbiters]]\nname = "d"\nkind = "delay"\noptions = { takeover_ms = [1] }\n', "cannot be an option"),
         ("[quorum]\ntwo_node = true\nauto_tie_breaker = true\n", "each node may go on alone, so there is no tie"),
         ("[quorum]\nlast_man_standing = true\n", "of two nodes neither has a majority alone"),
@@ -66,7 +75,7 @@ def test_lists_numbers_and_switches_become_text() -> None:
         ("[[watchdog]]\n", "must be a table"),
         ("[arbiters]\nname = 1\n", "write [[arbiters]] (two brackets) above each"),
     ],
-)  # fmt: skip
+)
 def test_mistakes_are_told_with_the_remedy(text: str, words: str) -> None:
     assert words in refused(WHOLE + text)
 
@@ -113,5 +122,7 @@ def test_a_watchdog_may_be_shorter_than_the_grace() -> None:
 
 
 def test_every_kind_says_what_its_options_are() -> None:
-    assert set(KIND_OPTIONS) == set(NATURES), "each kind has a row in both tables of src/quorate/model/arbiters/__init__.py"
+    assert set(KIND_OPTIONS) == set(NATURES), (
+        "each kind has a row in both tables of src/quorate/model/arbiters/__init__.py"
+    )
     assert all(option.text for options in KIND_OPTIONS.values() for option in options)

@@ -4,6 +4,8 @@ from quorate.model.files.mistakes import lines_of
 
 
 def test_long_runs_of_spaces_and_of_dots_are_passed():
-    text = f'[{" " * 200_000}!]\n[a{" " * 200_000}1!]\n[{"a." * 200_000}a]\n[ quorum ]\n"two_node" = true\n[[ a . "b" ]]'
+    text = (
+        f'[{" " * 200_000}!]\n[a{" " * 200_000}1!]\n[{"a." * 200_000}a]\n[ quorum ]\n"two_node" = true\n[[ a . "b" ]]'
+    )
     lines = lines_of(text)
     assert (lines["quorum",], lines["quorum", "two_node"], lines["a", "b", 0]) == (4, 5, 6)

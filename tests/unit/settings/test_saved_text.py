@@ -46,7 +46,7 @@ def test_invisible_characters_have_names():
 
 
 def test_a_configuration_keeps_what_stands_in_its_quotation_marks():
-    written = "a =\u00a01  # über\u00a0alles\nb = \"x\u00a0y\"\nc = 'x\u00a0y'\u00a0\nd = \"\"\"\n\"x\u00a0y\"\n\"\"\"\n"
+    written = 'a =\u00a01  # über\u00a0alles\nb = "x\u00a0y"\nc = \'x\u00a0y\'\u00a0\nd = """\n"x\u00a0y"\n"""\n'
     assert text_of(written.encode()) == written.replace("=\u00a01", "= 1").replace("'\u00a0\n", "' \n")
 
 
@@ -84,7 +84,14 @@ READERS: dict[str, Callable[[Path], str]] = {
 @pytest.mark.parametrize("reader", READERS)
 @pytest.mark.parametrize(
     "saved",
-    [b"s3 cret", b"s3 cret\n", b"\xef\xbb\xbfs3 cret\r\n", b"s3 cret\n\xef\xbb\xbf", "s3 cret\r\n".encode("utf-16"), b"\ns3 cret\n\n"],
+    [
+        b"s3 cret",
+        b"s3 cret\n",
+        b"\xef\xbb\xbfs3 cret\r\n",
+        b"s3 cret\n\xef\xbb\xbf",
+        "s3 cret\r\n".encode("utf-16"),
+        b"\ns3 cret\n\n",
+    ],
 )
 def test_no_reader_takes_what_an_editor_leaves_for_a_part_of_the_secret(reader: str, saved: bytes, tmp_path: Path):
     (tmp_path / "secret").write_bytes(saved)

@@ -79,16 +79,25 @@ def test_all_mistakes_are_found_at_once() -> None:
         '[[links]]\nname = "net0"\nkind = "udp"\naddresses = { n1 = "10.0.0.1", n2 = "10.0.0.1" }\n'
     )
     assert mistakes(text) == [
-        ("node", 2), ("tokn_ms", 3), ("token_ms", 4), ("nodes[2].id", 10), ("links[1].addresses", 14),
-    ]  # fmt: skip
+        ("node", 2),
+        ("tokn_ms", 3),
+        ("token_ms", 4),
+        ("nodes[2].id", 10),
+        ("links[1].addresses", 14),
+    ]
 
 
 def test_too_many_nodes_are_the_only_mistake() -> None:
     """The others would only follow from it, such as addresses of nodes that were not read."""
     nodes = "".join(f'[[nodes]]\nname = "n{n}"\nid = {n}\n' for n in range(1, 34))
     addresses = ", ".join(f'n{n} = "10.0.0.{n}"' for n in range(1, 34))
-    text = f'cluster = "demo"\nnode = "n1"\n{nodes}[[links]]\nname = "net0"\nkind = "udp"\naddresses = {{ {addresses} }}\n'
-    assert message(text) == "quorate.toml, line 3: nodes: 33 nodes are more than the 32 that a cluster may have; remove some"
+    text = (
+        f'cluster = "demo"\nnode = "n1"\n{nodes}[[links]]\nname = "net0"\nkind = "udp"\naddresses = {{ {addresses} }}\n'
+    )
+    assert (
+        message(text)
+        == "quorate.toml, line 3: nodes: 33 nodes are more than the 32 that a cluster may have; remove some"
+    )
 
 
 def test_a_misspelt_or_misplaced_name_gets_a_suggestion() -> None:
@@ -220,9 +229,13 @@ def test_the_digest_is_over_what_must_be_equal() -> None:
     )
     assert Settings.parse(same, "g").digest() == base.digest()
     for old, new in (
-        ("id = 2", "id = 3"), ("id = 2", "id = 2\nvotes = 2"), ("10.0.0.2", "10.0.0.3"), ("demo", "other"),
-        ('node = "n1"', 'node = "n1"\ntoken_ms = 2000'), ("[[nodes]]", "[quorum]\nwait_for_all = true\n[[nodes]]"),
-    ):  # fmt: skip
+        ("id = 2", "id = 3"),
+        ("id = 2", "id = 2\nvotes = 2"),
+        ("10.0.0.2", "10.0.0.3"),
+        ("demo", "other"),
+        ('node = "n1"', 'node = "n1"\ntoken_ms = 2000'),
+        ("[[nodes]]", "[quorum]\nwait_for_all = true\n[[nodes]]"),
+    ):
         assert Settings.parse(WHOLE.replace(old, new, 1), "f").digest() != base.digest()
 
 
@@ -242,9 +255,15 @@ NET6 = '[[links]]\nname = "net6"\nkind = "multicast"\naddresses = { n1 = "fd00::
 
 
 def test_multicast_and_broadcast_links() -> None:
-    settings = Settings.parse(HEAD + NODES + MULTICAST + "ttl = 3\n" + BROADCAST.replace("net0", "b") + "port = 9\n", "f")
+    settings = Settings.parse(
+        HEAD + NODES + MULTICAST + "ttl = 3\n" + BROADCAST.replace("net0", "b") + "port = 9\n", "f"
+    )
     multicast, broadcast = settings.links
-    assert isinstance(multicast, MulticastLink) and (multicast.group, multicast.ttl, multicast.port) == ("239.192.7.1", 3, 5405)
+    assert isinstance(multicast, MulticastLink) and (multicast.group, multicast.ttl, multicast.port) == (
+        "239.192.7.1",
+        3,
+        5405,
+    )
     assert isinstance(broadcast, BroadcastLink) and broadcast.broadcast == "255.255.255.255"
     assert settings.my_links == settings.links
     other = Settings.parse(HEAD + NODES + MULTICAST.replace("7.1", "7.2"), "f")

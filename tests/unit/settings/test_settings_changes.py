@@ -86,8 +86,14 @@ def test_what_somebody_has_chosen_stays():
     [
         (lambda: change.node_added(PAIR, "n1", ["10.0.0.3", "10.1.0.3"]), "there is a node n1 already"),
         (lambda: change.node_added(PAIR, "n3", ["10.0.0.2", "10.1.0.3"]), "10.0.0.2 is the address of n2 on link net0"),
-        (lambda: change.node_added(PAIR, "n3", ["10.0.0.3"]), r"n3 needs 2 addresses, one for each link \(net0, net1\)"),
-        (lambda: change.node_added(PAIR, "n3", ["cellar", "10.1.0.3"]), "link net0: 'cellar' of n3 is not an IP address"),
+        (
+            lambda: change.node_added(PAIR, "n3", ["10.0.0.3"]),
+            r"n3 needs 2 addresses, one for each link \(net0, net1\)",
+        ),
+        (
+            lambda: change.node_added(PAIR, "n3", ["cellar", "10.1.0.3"]),
+            "link net0: 'cellar' of n3 is not an IP address",
+        ),
         (lambda: change.node_added(PAIR, "n 3", ["10.0.0.3", "10.1.0.3"]), "'n 3' is not a name"),
         (lambda: change.node_removed(PAIR, "n3"), "there is no node n3; there are n1, n2"),
         (lambda: change.node_removed(change.node_removed(PAIR, "n2"), "n1"), "n1 is the last node"),
@@ -96,7 +102,10 @@ def test_what_somebody_has_chosen_stays():
         (lambda: change.options_set(PAIR, {"state_dir": "/x"}), "state_dir belongs to each machine"),
         (lambda: change.options_set(PAIR, {"token_ms": "soon"}), "token_ms: 'soon' is not a whole number"),
         (lambda: change.options_set(PAIR, {"votes.n9": "1"}), "there is no node n9"),
-        (lambda: change.link_removed(change.link_removed(change.link_removed(PAIR, "ser0"), "net1"), "net0"), "is the only link"),
+        (
+            lambda: change.link_removed(change.link_removed(change.link_removed(PAIR, "ser0"), "net1"), "net0"),
+            "is the only link",
+        ),
         (lambda: change.link_changed(PAIR, "net0", {"n1": "10.0.0.2"}, {}), "10.0.0.2 is the address of two nodes"),
         (lambda: change.link_changed(PAIR, "net0", {}, {"speed": "1"}), "there is no key speed"),
         (lambda: change.engine_changed(PAIR, "corosync"), "multicast is a link of the embedded engine"),
@@ -129,7 +138,9 @@ def test_the_effect_in_words():
     assert told(PAIR, renamed) == ("node n2 is called db2",)
     moved = change.link_changed(PAIR, "net0", {"n1": "10.0.0.9"}, {"port": "5407"})
     assert told(PAIR, moved) == ("link net0, n1: 10.0.0.1 -> 10.0.0.9", "link net0, port: 5405 -> 5407")
-    office = change.arbiter_added(PAIR, "office", "lock", {"url": "https://lock:5480", "token_file": "/etc/quorate/token"})
+    office = change.arbiter_added(
+        PAIR, "office", "lock", {"url": "https://lock:5480", "token_file": "/etc/quorate/token"}
+    )
     assert told(PAIR, office)[-1].startswith("office grants nothing in the first moments after its own start")
     assert effect.quorum_lost(three, ["n1"]) == say("changes.quorum-lost", votes=1, total=3, needed=2)
     assert not effect.quorum_lost(three, ["n1", "n3"])

@@ -115,8 +115,9 @@ reboot = true
         'node = "n1"\ncluster = "demo"\nquorum.two_node = true\nlog_file = "/var/log/q"\n'
         'nodes = [{ name = "n1", id = 1 }, { name = "n2", id = 2 }]\n'
         'links = [{ name = "net0", kind = "udp", addresses = { n1 = "10.0.0.1", n2 = "10.0.0.2" } }]\n',
-        FILE.replace('addresses = { n1 = "10.0.0.1", n2 = "10.0.0.2" }  # switch A\n', "")
-        .replace('kind = "udp"\n', 'kind = "udp"\n[links.addresses]\nn1 = "10.0.0.1"\nn2 = "10.0.0.2"\n'),
+        FILE.replace('addresses = { n1 = "10.0.0.1", n2 = "10.0.0.2" }  # switch A\n', "").replace(
+            'kind = "udp"\n', 'kind = "udp"\n[links.addresses]\nn1 = "10.0.0.1"\nn2 = "10.0.0.2"\n'
+        ),
         FILE.replace("\n", "\r\n"),
     ],
     ids=["in lines", "subtable", "carriage returns"],

@@ -40,15 +40,14 @@ def init(home: Path, *more: str, n1: str = "127.0.0.1", n2: str = "127.0.0.2") -
     )
 
 
-# ---- the command ----------------------------------------------------------------------------------------------------
-
-
 def test_help_imports_no_subcommand(capsys: pytest.CaptureFixture[str]) -> None:
     assert quorate("--help") == 0
     assert "keygen" in capsys.readouterr().out
 
 
-def test_init_warns_of_an_address_that_this_machine_does_not_have(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_init_warns_of_an_address_that_this_machine_does_not_have(
+    home: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     assert init(home) == 0 and "is not an address of this machine" not in capsys.readouterr().out
     assert init(home, "--force", n1="192.0.2.1") == 0
     assert "warning: link net0: 192.0.2.1 is not an address of this machine" in capsys.readouterr().out
@@ -63,9 +62,6 @@ def test_a_wrong_name_is_a_usage_error(capsys: pytest.CaptureFixture[str]) -> No
 def test_every_subcommand_can_be_imported() -> None:
     for name in command.SUBCOMMANDS:
         assert quorate(name, "--help") in (0, 64)
-
-
-# ---- keygen ---------------------------------------------------------------------------------------------------------
 
 
 def test_keygen_writes_a_private_key(home: Path) -> None:
@@ -99,9 +95,6 @@ def test_keygen_where_nothing_can_be_written(home: Path, capsys: pytest.CaptureF
     (home / "file").write_text("")
     assert quorate("keygen", str(home / "file" / "authkey")) == 73
     assert "cannot be written" in capsys.readouterr().err
-
-
-# ---- init -----------------------------------------------------------------------------------------------------------
 
 
 def test_init_writes_what_check_accepts(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -152,9 +145,6 @@ def test_init_with_mistakes_writes_nothing(
 
 def test_init_quotes_what_it_writes(home: Path) -> None:
     assert init(home, "--cluster", 'a"b\\c') == 78
-
-
-# ---- check ----------------------------------------------------------------------------------------------------------
 
 
 def findings(home: Path, capsys: pytest.CaptureFixture[str]) -> str:
@@ -249,7 +239,10 @@ def test_check_of_who_may_write_the_file_and_what_it_names(home: Path, capsys: p
     assert quorate("check") == 0
     out = capsys.readouterr().out
     assert f"{state} can be written by everybody, who can change what this node relies on" in out
-    assert f"warning: {path}: can be written by everybody, and the file names commands that run as root: chown root {path}" in out
+    assert (
+        f"warning: {path}: can be written by everybody, and the file names commands that run as root: chown root {path}"
+        in out
+    )
     assert f"{program} can be written by everybody, and runs as root" in out
     path.chmod(0o644)
     program.chmod(0o755)
@@ -258,10 +251,15 @@ def test_check_of_who_may_write_the_file_and_what_it_names(home: Path, capsys: p
     assert "as root" not in capsys.readouterr().out
     state.parent.chmod(0o777)
     assert quorate("check") == 0
-    assert f"{state.parent} can be written by everybody, who can change what this node relies on" in capsys.readouterr().out
+    assert (
+        f"{state.parent} can be written by everybody, who can change what this node relies on"
+        in capsys.readouterr().out
+    )
 
 
-def test_check_of_users_and_groups(home: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_check_of_users_and_groups(
+    home: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Of those whom this node's processes and the administrator need."""
     init(home)
     quorate("keygen")

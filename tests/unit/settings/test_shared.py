@@ -35,7 +35,9 @@ def other_value(name: str) -> str:
         return f"{option.default}-other"
     assert option.minimum is not None and option.maximum is not None, "a number has bounds"
     allowed = range(option.minimum, option.maximum + 1)
-    return str(next(each for each in (500, option.maximum, option.minimum) if each != option.default and each in allowed))
+    return str(
+        next(each for each in (500, option.maximum, option.minimum) if each != option.default and each in allowed)
+    )
 
 
 @pytest.mark.parametrize("kind", [Settings, Agreed])
@@ -46,7 +48,11 @@ def test_the_declared_ones_are_the_last_fields(kind: type[msgspec.Struct]) -> No
 
 def test_each_has_a_number_of_rules_that_nothing_else_has() -> None:
     """With the number of a rule that is released, a member would seem to know a setting that it does not know."""
-    of_log = {value for name, value in vars(entries).items() if name.isupper() and name != "RULES" and value in range(entries.RULES + 1)}
+    of_log = {
+        value
+        for name, value in vars(entries).items()
+        if name.isupper() and name != "RULES" and value in range(entries.RULES + 1)
+    }
     numbers = [key.rules for key in SHARED_KEYS.values()]
     assert numbers[0] == entries.REMOTE_NODES, "token_min_ms came with these"
     later = numbers[1:]
@@ -81,7 +87,10 @@ def test_what_is_set_is_told_written_and_compared(name: str) -> None:
 
 @pytest.mark.parametrize(
     ("line", "digest", "end"),
-    [("", "fd26def033ba0cde07f70a2f6ad9db2e", ""), ("token_min_ms = 250\n", "a192e9af1708c7f6d8608eab249b706f", ',"token_min_ms":250')],
+    [
+        ("", "fd26def033ba0cde07f70a2f6ad9db2e", ""),
+        ("token_min_ms = 250\n", "a192e9af1708c7f6d8608eab249b706f", ',"token_min_ms":250'),
+    ],
 )
 def test_digest_and_text_are_those_of_earlier_releases(line: str, digest: str, end: str) -> None:
     file = Settings.parse(line + FILE, "")

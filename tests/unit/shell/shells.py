@@ -98,7 +98,11 @@ class Shell:
         self.path.write_text(cib)
         self.agents = directory / "ocf"
         install_agents(self.agents)
-        self.environ = {"CIB_file": str(self.path), "OCF_ROOT": str(self.agents), "CIB_shadow_dir": str(directory / "shadow")}
+        self.environ = {
+            "CIB_file": str(self.path),
+            "OCF_ROOT": str(self.agents),
+            "CIB_shadow_dir": str(directory / "shadow"),
+        }
 
     def run(self, *words: str, stdin: str = "") -> Done:
         call, out, err = captured("crm", *words, environ=self.environ, stdin=stdin.encode(), cwd=str(self.directory))

@@ -41,7 +41,10 @@ def test_bundles_that_share_the_port_of_their_daemons_are_warned_of(shell: Shell
 
 
 def test_what_needs_the_dlm_is_warned_of(shell: Shell) -> None:
-    assert "f: fstype=gfs2 usually needs the DLM" in shell.configure("primitive f Filesystem device=/dev/x directory=/srv fstype=gfs2").out
+    assert (
+        "f: fstype=gfs2 usually needs the DLM"
+        in shell.configure("primitive f Filesystem device=/dev/x directory=/srv fstype=gfs2").out
+    )
 
 
 def test_a_risk_is_told_when_it_is_taken_and_not_with_each_later_option(shell: Shell) -> None:
@@ -62,7 +65,9 @@ def test_an_address_that_would_not_start_is_said_at_the_commit(shell: Shell) -> 
 
 
 def test_a_service_that_nobody_monitors_is_told_once(shell: Shell) -> None:
-    told = "x has no monitor: when the service dies and its node lives, nobody notices (`crm configure monitor x 20s:30s`)"
+    told = (
+        "x has no monitor: when the service dies and its node lives, nobody notices (`crm configure monitor x 20s:30s`)"
+    )
     assert told in shell.run("configure", "primitive", "x", "Dummy").err
     assert "no monitor" not in shell.run("configure", "primitive", "y", "Dummy", "op", "monitor", "interval=10s").err
     assert "no monitor" not in shell.run("resource", "param", "x", "set", "fake", "b").err

@@ -13,7 +13,10 @@ from .shells import Shell
         (["primitive x Dummy", "clone c x meta promotable=true"], "c: ocf:heartbeat:Dummy has no action promote"),
         (["primitive x Dummy", "clone c x"], ""),
         (["primitive x ocf:pacemaker:Stateful", "clone c x meta promotable=true"], ""),
-        (["primitive x Dummy meta allow-migrate=true"], "x: allow-migrate has no effect, ocf:heartbeat:Dummy cannot be moved"),
+        (
+            ["primitive x Dummy meta allow-migrate=true"],
+            "x: allow-migrate has no effect, ocf:heartbeat:Dummy cannot be moved",
+        ),
         (["primitive x ocf:pacemaker:Stateful meta allow-migrate=true"], ""),
         (["rsc_template t Dummy", "primitive x @t meta allow-migrate=true"], "cannot be moved while it runs"),
     ],

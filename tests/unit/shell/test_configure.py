@@ -122,10 +122,15 @@ def test_a_rule_that_cannot_be_read_is_refused_where_it_is_typed(shell: Shell, l
 def test_a_node_is_who_its_name_says(shell: Shell) -> None:
     """A saved configuration has the ids of the cluster that it was saved from."""
     done = shell.configure("node 1: node2 attributes standby=on")
-    assert done.code == 1 and "the node node2 has the id 2 here, and 1 is node1" in done.err and "standby" not in done.text
+    assert (
+        done.code == 1 and "the node node2 has the id 2 here, and 1 is node1" in done.err and "standby" not in done.text
+    )
     done = shell.configure("node 2: elsewhere attributes rack=7", "node 77: NODE1 attributes rack=8")
     assert done.code == 0 and "there is no node elsewhere: 2 is node2" in done.out + done.err
-    racks = {node.get("uname"): node.xpath("string(.//nvpair[@name='rack']/@value)") for node in done.configuration.iterfind("nodes/node")}
+    racks = {
+        node.get("uname"): node.xpath("string(.//nvpair[@name='rack']/@value)")
+        for node in done.configuration.iterfind("nodes/node")
+    }
     assert racks == {"node1": "8", "node2": "7"}
 
 
@@ -170,14 +175,19 @@ def test_an_old_option_is_blamed_at_its_own_line(shell: Shell) -> None:
     lines = ("property default-resource-stickiness=1", "primitive x Dummy", "property maintenance-mode=true")
     assert "line 1: default-resource-stickiness is no cluster option any more" in shell.configure(*lines).err
     (shell.directory / "f").write_text("\n\n".join(lines))
-    assert "line 1: default-resource-stickiness is no cluster option" in shell.run("configure", "load", "update", "f").err
+    assert (
+        "line 1: default-resource-stickiness is no cluster option" in shell.run("configure", "load", "update", "f").err
+    )
 
 
 def test_sets_of_other_programs_are_left_alone(shell: Shell) -> None:
     done = shell.configure("property SAPHanaSR: hana_ha1_site_lss=4")
     assert (done.code, done.out, done.err) == (0, "", "")
     assert "unknown attribute 'maintenence-mode'" in shell.configure("property maintenence-mode=true").out
-    assert "unknown attribute 'frob'" in shell.configure("property night: rule date spec hours=1 frob=1 maintenance-mode=true").out
+    assert (
+        "unknown attribute 'frob'"
+        in shell.configure("property night: rule date spec hours=1 frob=1 maintenance-mode=true").out
+    )
 
 
 def test_what_is_hidden_besides_passwords(shell: Shell) -> None:
@@ -210,8 +220,12 @@ def test_a_hidden_value_of_another_cluster_is_told(shell: Shell) -> None:
 
 
 def test_an_alert_cannot_choose_code_by_a_variable(shell: Shell) -> None:
-    done = shell.configure("alert duty /bin/true attributes LD_PRELOAD=/tmp/x smtp_host=m to r attributes PYTHONPATH=/tmp")
-    assert "LD_PRELOAD is not given to the agent" in done.out and "PYTHONPATH" in done.out and "smtp_host" not in done.out
+    done = shell.configure(
+        "alert duty /bin/true attributes LD_PRELOAD=/tmp/x smtp_host=m to r attributes PYTHONPATH=/tmp"
+    )
+    assert (
+        "LD_PRELOAD is not given to the agent" in done.out and "PYTHONPATH" in done.out and "smtp_host" not in done.out
+    )
 
 
 def test_modgroup_adds_and_removes_members(shell: Shell) -> None:
@@ -237,7 +251,9 @@ def test_what_is_saved_can_be_loaded(shell: Shell) -> None:
 
 
 def test_lines_of_a_file_may_stand_in_any_order(shell: Shell) -> None:
-    (shell.directory / "f").write_text("location l h 1: node1\ngroup h x y\nprimitive y Dummy\n# why\nprimitive x Dummy\n")
+    (shell.directory / "f").write_text(
+        "location l h 1: node1\ngroup h x y\nprimitive y Dummy\n# why\nprimitive x Dummy\n"
+    )
     done = shell.run("configure", "load", "update", "f")
     assert done.code == 0
     assert [e.get("id") for e in done.find("resources/group[@id='h']") if isinstance(e.tag, str)] == ["x", "y"]
@@ -266,7 +282,10 @@ def test_load_xml_adds_the_objects_of_a_file(shell: Shell) -> None:
 
 
 def test_filter_changes_objects(shell: Shell) -> None:
-    assert shell.run("configure", "filter", "sed s/100:/200:/", "home").find("constraints/rsc_location").get("score") == "200"
+    assert (
+        shell.run("configure", "filter", "sed s/100:/200:/", "home").find("constraints/rsc_location").get("score")
+        == "200"
+    )
     failed = shell.run("configure", "filter", "false", "home")
     assert failed.code == 1 and 'score="200"' in failed.text
 
@@ -376,7 +395,9 @@ def test_sets_side_by_side_are_told_apart(shell: Shell) -> None:
 
 
 def test_the_line_to_blame_is_named_at_the_commit(shell: Shell) -> None:
-    done = shell.configure("primitive x Dummy", "primitive y Dummy nosuch=1", "location l nosuch 1: node1", "commit", "refresh")
+    done = shell.configure(
+        "primitive x Dummy", "primitive y Dummy nosuch=1", "location l nosuch 1: node1", "commit", "refresh"
+    )
     assert "ERROR: line 2: y: parameter 'nosuch' is not known" in done.err
     assert "ERROR: line 3: " in done.err and "refers to nothing" in done.err
     (shell.directory / "f").write_text("\n\nprimitive z Dummy nosuch=1\n")
@@ -403,7 +424,9 @@ def test_resource_sets_are_mended(shell: Shell, line: str, gone: str, left: str)
 
 
 def test_members_of_a_new_group_are_named_once(shell: Shell) -> None:
-    done = shell.configure("colocation c inf: ( a b ) g", "order o a b", "group h a m", "group h a b", "show c", "show o")
+    done = shell.configure(
+        "colocation c inf: ( a b ) g", "order o a b", "group h a m", "group h a b", "show c", "show o"
+    )
     assert "colocation c inf: h g" in done.out
     assert done.configuration.find("constraints/rsc_order[@id='o']") is None
 
@@ -433,8 +456,20 @@ def test_set_on_a_group_reaches_what_it_holds(shell: Shell) -> None:
 
 def test_the_first_files_of_a_node_are_made_in_the_shell(shell: Shell, tmp_path: Path) -> None:
     target = tmp_path / "quorate.toml"
-    done = shell.run("cluster", "init", "--cluster", "web", "--node", "a=10.0.0.1", "--node", "b=10.0.0.2", "--this", "a",
-                     "--config", str(target))  # fmt: skip
+    done = shell.run(
+        "cluster",
+        "init",
+        "--cluster",
+        "web",
+        "--node",
+        "a=10.0.0.1",
+        "--node",
+        "b=10.0.0.2",
+        "--this",
+        "a",
+        "--config",
+        str(target),
+    )
     assert done.code == 0, done.err
     assert 'cluster = "web"' in target.read_text() and "quorate keygen" in done.out
     assert "quorate invite" in done.out and shell.run("cluster", "init").code == 1
@@ -496,4 +531,7 @@ def test_what_is_no_text_is_refused_with_the_cause(shell: Shell) -> None:
 
 def test_a_comment_in_another_encoding_is_no_obstacle(shell: Shell) -> None:
     (shell.directory / "f").write_bytes("# Köln\nprimitive x Dummy\n".encode("latin-1"))
-    assert "# K?ln\nprimitive x Dummy" in shell.run("configure", "load", "update", "f").out + shell.run("configure", "show", "x").out
+    assert (
+        "# K?ln\nprimitive x Dummy"
+        in shell.run("configure", "load", "update", "f").out + shell.run("configure", "show", "x").out
+    )

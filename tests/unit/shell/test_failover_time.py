@@ -31,7 +31,9 @@ def values(done: Done) -> list[str]:
 
 def load(shell: Shell, method: str, text: str) -> Done:
     (shell.directory / "file").write_text(text)
-    return shell.run("-F", "configure", "load", *(["xml"] if text.startswith("<") else []), method, str(shell.directory / "file"))
+    return shell.run(
+        "-F", "configure", "load", *(["xml"] if text.startswith("<") else []), method, str(shell.directory / "file")
+    )
 
 
 def run(*words: str, **environ: str) -> tuple[int, str]:
@@ -40,7 +42,9 @@ def run(*words: str, **environ: str) -> tuple[int, str]:
 
 
 @pytest.mark.parametrize("method", ["update", "replace", "push"])
-@pytest.mark.parametrize("text", [WRITTEN, CIB, "primitive a ocf:heartbeat:Dummy\n"], ids=["crm", "xml", "no-properties"])
+@pytest.mark.parametrize(
+    "text", [WRITTEN, CIB, "primitive a ocf:heartbeat:Dummy\n"], ids=["crm", "xml", "no-properties"]
+)
 def test_a_written_file_leaves_auto_alone(tmp_path: Path, method: str, text: str) -> None:
     assert values(load(Shell(tmp_path, NEW), method, text)) == ["auto"]
     assert values(load(Shell(tmp_path), method, text)) == []
@@ -48,7 +52,9 @@ def test_a_written_file_leaves_auto_alone(tmp_path: Path, method: str, text: str
 
 @pytest.mark.parametrize(("method", "expected"), [("update", ["auto"]), ("replace", []), ("push", [])])
 @pytest.mark.parametrize("text", [SAVED, SAVED_XML], ids=["crm", "xml"])
-def test_an_older_backup_keeps_its_time_for_a_clean_stop(tmp_path: Path, method: str, expected: list[str], text: str) -> None:
+def test_an_older_backup_keeps_its_time_for_a_clean_stop(
+    tmp_path: Path, method: str, expected: list[str], text: str
+) -> None:
     done = load(Shell(tmp_path, NEW), method, text)
     assert values(done) == expected and "saved from a cluster without failover-time" in done.err
 
@@ -66,7 +72,9 @@ def test_erase_keeps_auto_only(tmp_path: Path) -> None:
 def test_cibadmin_and_the_history_restore_a_backup_without_auto(tmp_path: Path) -> None:
     shell = Shell(tmp_path, NEW)
     (tmp_path / "backup.xml").write_text(SAVED_XML)
-    code, text = run("cibadmin", "--replace", "--scope", "configuration", "--xml-file", str(tmp_path / "backup.xml"), **shell.environ)
+    code, text = run(
+        "cibadmin", "--replace", "--scope", "configuration", "--xml-file", str(tmp_path / "backup.xml"), **shell.environ
+    )
     assert code == 0 and "failover-time" not in shell.path.read_text(), text
     assert option_texts(as_it_was(Cib.parse(NEW.encode()), Cib.parse(SAVED_XML.encode())), "failover-time") == []
 
@@ -87,7 +95,9 @@ def test_other_values_are_refused_with_the_choices(shell: Shell, value: str) -> 
     assert code != 0 and "clean-stop" in text
 
 
-@pytest.mark.parametrize("words", [("pacemaker-schedulerd", "metadata"), ("crm_attribute", "--list-options=cluster", "--output-as=xml")])
+@pytest.mark.parametrize(
+    "words", [("pacemaker-schedulerd", "metadata"), ("crm_attribute", "--list-options=cluster", "--output-as=xml")]
+)
 def test_the_metadata_lets_other_shells_accept_both_forms(words: tuple[str, ...]) -> None:
     content = etree.fromstring(run(*words)[1].encode()).find(".//parameter[@name='failover-time']/content")
     assert content is not None and (content.get("type"), len(content)) == ("string", 0)

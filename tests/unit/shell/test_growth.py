@@ -20,7 +20,9 @@ def alone(count: int) -> list[str]:
 
 def grouped(count: int) -> list[str]:
     """Constraints that stand before a group has its members pass to it."""
-    resources = [f"primitive {name}{n} ocf:heartbeat:Dummy op monitor interval=10s" for name in "rs" for n in range(count)]
+    resources = [
+        f"primitive {name}{n} ocf:heartbeat:Dummy op monitor interval=10s" for name in "rs" for n in range(count)
+    ]
     orders = [f"order o{n} Mandatory: r{n} s{n - 1}" for n in range(1, count)]
     return [*resources, *orders, *(f"group g{n} r{n} s{n}" for n in range(count))]
 

@@ -15,7 +15,9 @@ from quorate.tools.shell.language.sets import Context, score_value
 
 def agent(spec: str) -> tuple[str, str | None, str]:
     parts = spec.split(":")
-    return ("ocf", "heartbeat", spec) if len(parts) == 1 else (parts[0], parts[1] if len(parts) == 3 else None, parts[-1])
+    return (
+        ("ocf", "heartbeat", spec) if len(parts) == 1 else (parts[0], parts[1] if len(parts) == 3 else None, parts[-1])
+    )
 
 
 CONTEXT = Context(find=lambda id: None, agent=agent)
@@ -39,7 +41,7 @@ def shown(line: str) -> str:
     "line",
     [
         "primitive d Dummy",
-        "primitive d ocf:pacemaker:Dummy params fake=1 state=\"/run/x\" op monitor interval=10s timeout=20s meta priority=1",
+        'primitive d ocf:pacemaker:Dummy params fake=1 state="/run/x" op monitor interval=10s timeout=20s meta priority=1',
         "primitive d Dummy params 2: rule #uname eq node1 fake=n1 params 1: fake=other",
         "primitive d Dummy op monitor interval=10s op_params OCF_CHECK_LEVEL=10",
         "primitive d @t params fake=1",
@@ -48,11 +50,11 @@ def shown(line: str) -> str:
         "primitive f stonith:fence_x params ip=1.2.3.4 utilization cpu=1",
         "primitive d Dummy operations $id=d-ops op start interval=0 timeout=20s",
         "rsc_template t Dummy params fake=1",
-        "group g a b description=\"my group\" meta target-role=Stopped",
+        'group g a b description="my group" meta target-role=Stopped',
         "clone c a meta interleave=true",
         "ms m a meta master-max=1",
-        "bundle b docker image=\"pcmk:http\" replicas=3 network ip-range-start=10.0.0.1 port-mapping id=p port=80 "
-        "storage storage-mapping id=s source-dir=\"/a\" target-dir=\"/b\" primitive a meta priority=1",
+        'bundle b docker image="pcmk:http" replicas=3 network ip-range-start=10.0.0.1 port-mapping id=p port=80 '
+        'storage storage-mapping id=s source-dir="/a" target-dir="/b" primitive a meta priority=1',
         "location l a 100: node1",
         "location l a role=Promoted -inf: node1",
         "location l a resource-discovery=never -inf: node1",
@@ -87,9 +89,9 @@ def shown(line: str) -> str:
         "role r write property:maintenance-mode read node write nodeattr:standby write location:a read status",
         "acl_target u r1 r2",
         "acl_group staff r1",
-        "alert a \"/x\" attributes a=b meta timeout=1s select nodes attributes { x y } to \"/r\" attributes z=1 to \"/s\"",
+        'alert a "/x" attributes a=b meta timeout=1s select nodes attributes { x y } to "/r" attributes z=1 to "/s"',
     ],
-)  # fmt: skip
+)
 def test_what_is_parsed_is_shown_the_same(line: str) -> None:
     assert shown(line) == line
 
@@ -107,7 +109,10 @@ def test_what_is_parsed_is_shown_the_same(line: str) -> None:
         ("tag t: a b", "tag t a b"),
         ("node $id=7 n7", "node 7: n7"),
         ("primitive d Dummy fake=1", "primitive d Dummy params fake=1"),
-        ("primitive d Dummy op monitor interval=10s depth=1", "primitive d Dummy op monitor interval=10s op_params depth=1"),
+        (
+            "primitive d Dummy op monitor interval=10s depth=1",
+            "primitive d Dummy op monitor interval=10s op_params depth=1",
+        ),
         ("promotable c a", "clone c a meta promotable=true"),
         ("property maintenance-mode=true", "property cib-bootstrap-options: maintenance-mode=true"),
         ("order o Mandatory: (a b) c", "order o Mandatory: ( a b ) c"),
@@ -192,13 +197,22 @@ def test_a_word_as_score_is_an_attribute() -> None:
 
 
 def test_ids_are_made_of_their_parents() -> None:
-    element = element_of("primitive d Dummy params rule #uname eq node1 fake=1 params fake=2 op monitor interval=10s x=1")
+    element = element_of(
+        "primitive d Dummy params rule #uname eq node1 fake=1 params fake=2 op monitor interval=10s x=1"
+    )
     assign(element, {"d"})
     assert [each.get("id") for each in element.iter(etree.Element) if each.get("id")] == [
-        "d", "d-instance_attributes", "d-instance_attributes-rule", "d-instance_attributes-rule-expression",
-        "d-instance_attributes-fake", "d-instance_attributes-0", "d-instance_attributes-0-fake", "d-monitor-10s",
-        "d-monitor-10s-instance_attributes", "d-monitor-10s-instance_attributes-x",
-    ]  # fmt: skip
+        "d",
+        "d-instance_attributes",
+        "d-instance_attributes-rule",
+        "d-instance_attributes-rule-expression",
+        "d-instance_attributes-fake",
+        "d-instance_attributes-0",
+        "d-instance_attributes-0-fake",
+        "d-monitor-10s",
+        "d-monitor-10s-instance_attributes",
+        "d-monitor-10s-instance_attributes-x",
+    ]
 
 
 def test_an_id_that_is_taken_gets_a_number() -> None:
@@ -237,13 +251,15 @@ def test_a_document_type_is_not_accepted() -> None:
 
 
 def test_a_pair_with_an_id_that_others_refer_to() -> None:
-    line = 'primitive d Dummy params $shared:state=1 op monitor interval=10s op_params $depth=2'
+    line = "primitive d Dummy params $shared:state=1 op monitor interval=10s op_params $depth=2"
     element = element_of(line)
     assign(element, {"d"})
     pairs = {pair.get("id"): (pair.get("name"), pair.get("value")) for pair in element.iter("nvpair")}
     assert pairs == {"shared": ("state", "1"), "depth": ("depth", "2")}
     found = Object(kind=BY_KEYWORD["primitive"], id="d", element=element)
-    assert render(found, Rendering(referenced={"shared"}), single_line=True).startswith("primitive d Dummy params $shared:state=1 op")
+    assert render(found, Rendering(referenced={"shared"}), single_line=True).startswith(
+        "primitive d Dummy params $shared:state=1 op"
+    )
 
 
 def test_an_id_that_loading_makes_again_is_not_shown() -> None:
@@ -253,6 +269,10 @@ def test_an_id_that_loading_makes_again_is_not_shown() -> None:
     assign(element, {"d"})
     found = Object(kind=BY_KEYWORD["primitive"], id="d", element=element)
     referenced = {"d-instance_attributes-state"}
-    assert render(found, Rendering(referenced=referenced), single_line=True) == "primitive d Dummy params state=1 fake=2"
+    assert (
+        render(found, Rendering(referenced=referenced), single_line=True) == "primitive d Dummy params state=1 fake=2"
+    )
     element[0].set("id", "other")
-    assert "$d-instance_attributes-state:state=1 fake=2" in render(found, Rendering(referenced=referenced), single_line=True)
+    assert "$d-instance_attributes-state:state=1 fake=2" in render(
+        found, Rendering(referenced=referenced), single_line=True
+    )

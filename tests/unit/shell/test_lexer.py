@@ -11,8 +11,13 @@ from quorate.tools.shell.language.lexer import LanguageError, lines_of, quoted, 
 
 def test_words_are_split_as_a_shell_does() -> None:
     assert split(r'primitive x Dummy params fake="a b \"c\"" state=\/x') == [
-        "primitive", "x", "Dummy", "params", 'fake=a b "c"', "state=/x",
-    ]  # fmt: skip
+        "primitive",
+        "x",
+        "Dummy",
+        "params",
+        'fake=a b "c"',
+        "state=/x",
+    ]
 
 
 def test_an_open_quote_is_refused() -> None:

@@ -53,7 +53,9 @@ def test_names_of_a_level_are_told_apart() -> None:
                 seen.add(each)
 
 
-@pytest.mark.parametrize("words", [["help"], ["help", "configure"], ["configure", "help", "primitive"], ["help", "node", "standby"]])
+@pytest.mark.parametrize(
+    "words", [["help"], ["help", "configure"], ["configure", "help", "primitive"], ["help", "node", "standby"]]
+)
 def test_each_way_to_ask_for_help_prints_some(shell: Shell, words: list[str]) -> None:
     done = shell.run(*words)
     assert done.code == 0 and done.out
@@ -78,7 +80,12 @@ def test_a_missing_script_exits_with_2(shell: Shell) -> None:
 
 def test_options_of_the_command_line() -> None:
     line = parse_line(["-Fw", "-D", "plain", "-c", "x", "configure", "show", "-x"])
-    assert (line.options.force, line.options.wait, line.cib, line.words) == (True, True, "x", ["configure", "show", "-x"])
+    assert (line.options.force, line.options.wait, line.cib, line.words) == (
+        True,
+        True,
+        "x",
+        ["configure", "show", "-x"],
+    )
     for bad in (["--nosuch"], ["-D", "frob"], ["-f"]):
         with pytest.raises(UsageError):
             parse_line(bad)

@@ -39,8 +39,14 @@ def test_what_does_not_exist_is_refused_with_a_suggestion(shell: Shell, line: st
         ("rsc_defaults resource-stickiness=1,000", "resource-stickiness='1,000' counts as 1:"),
         ("primitive x Dummy op monitor interval=10s timeout=1.5min", "timeout='1.5min' counts as 1min:"),
         ("property cluster-delay=1.5min", "cluster-delay='1.5min' counts as 1min:"),
-        ("location l a rule 5: date lt 2026-12", "2026-12 is 2026-12-01 here, and for Pacemaker a day in the beginning of the year"),
-        ("primitive x Dummy op status interval=0 timeout=20s", "x: action 'status' not found in Resource Agent meta-data"),
+        (
+            "location l a rule 5: date lt 2026-12",
+            "2026-12 is 2026-12-01 here, and for Pacemaker a day in the beginning of the year",
+        ),
+        (
+            "primitive x Dummy op status interval=0 timeout=20s",
+            "x: action 'status' not found in Resource Agent meta-data",
+        ),
         ("primitive x Dummy meta migration-threshold=3x", "migration-threshold='3x' counts as 3:"),
     ],
 )
@@ -74,7 +80,10 @@ def test_an_address_that_another_resource_has_is_told(shell: Shell) -> None:
 @pytest.mark.parametrize(
     ("words", "way"),
     [
-        (("configure", "property", "stonith-enable="), "crm_attribute --type crm_config --name stonith-enable --delete"),
+        (
+            ("configure", "property", "stonith-enable="),
+            "crm_attribute --type crm_config --name stonith-enable --delete",
+        ),
         (("configure", "rsc_defaults", "priority="), "crm_attribute --type rsc_defaults --name priority --delete"),
         (("resource", "create", "x", "Dummy"), "crm configure primitive NAME AGENT"),
         (("resource", "update", "a", "fake=1"), "crm resource param NAME set PARAMETER VALUE"),
@@ -103,7 +112,9 @@ def test_a_service_that_may_run_nowhere_is_told_at_the_commit(shell: Shell) -> N
     done = shell.configure("location off2 b rule -inf: #uname eq node2")
     assert done.code == 0 and "WARNING: b may run on no node: off1, off2 forbid them all" in done.out
     assert "may run on no node" not in shell.configure("location home2 a 5: node2").out
-    assert "may run on no node" not in shell.configure("location reach a rule -inf: not_defined pingd").out  # it will be
+    assert (
+        "may run on no node" not in shell.configure("location reach a rule -inf: not_defined pingd").out
+    )  # it will be
     assert "may run on no node" in shell.configure("location none a rule -inf: #uname ne node9").out
 
 
@@ -116,6 +127,8 @@ def test_a_service_that_may_run_nowhere_is_told_at_the_commit(shell: Shell) -> N
         ("fence_zoo", "there is no such agent"),
     ],
 )
-def test_a_fence_agent_that_is_not_installed_is_not_taken_for_another_one(agent: str, told: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_fence_agent_that_is_not_installed_is_not_taken_for_another_one(
+    agent: str, told: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(agents, "agents", lambda *_: ["fence_our_plugs", "fence_serial"])
     assert AgentBook({}).missing(f"stonith:{agent}") == told

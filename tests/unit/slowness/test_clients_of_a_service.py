@@ -40,7 +40,9 @@ def client(listener: socket.socket, host: str) -> Iterator[int]:
                 process.kill()
 
 
-@pytest.mark.parametrize(("address", "host"), [("127.0.0.1", "127.0.0.1"), ("::ffff:127.0.0.1", "127.0.0.1"), ("::1", "::1")])
+@pytest.mark.parametrize(
+    ("address", "host"), [("127.0.0.1", "127.0.0.1"), ("::ffff:127.0.0.1", "127.0.0.1"), ("::1", "::1")]
+)
 def test_a_greeting_to_the_monitor_is_no_answer_to_a_client(address: str, host: str) -> None:
     """A service that listens by IPv6 has other addresses for its IPv4 clients than they have themselves."""
     is_new = ":" in address

@@ -12,7 +12,9 @@ from quorate.model.words import in_words
 DISK = FilePlace(point="/srv", type="ext4", source="/dev/mapper/data", device="253:0")
 NFS = FilePlace(point="/mnt", type="nfs4", source="10.0.0.1:/srv/n")
 SHELL = ProcessSample(pid=1, parent=0, name="sh", states="SSSS", call="wait4")
-CAT = ProcessSample(pid=2, parent=1, name="cat", states="DDDD", call="read", file="/srv/x", place=DISK, functions=("io_schedule",))
+CAT = ProcessSample(
+    pid=2, parent=1, name="cat", states="DDDD", call="read", file="/srv/x", place=DISK, functions=("io_schedule",)
+)
 DATABASE = Socket(kind="unix", state="open", peer="/run/pg", ends=(9,))
 PSQL = ProcessSample(pid=2, parent=1, name="psql", states="SSSS", call="poll", sockets=(DATABASE,))
 CURL = ProcessSample(
@@ -81,9 +83,17 @@ def readers(*more: ProcessSample) -> WaitSample:
     """Twenty of a service that all read from one pipe, into which each of them may write, as of `make -j`."""
     everybody = [*range(10, 30), *(each.pid for each in more)]
     first = ProcessSample(pid=2, parent=1, name="make", states="SSSS", call="read", ends=tuple(everybody))
-    many = [ProcessSample(pid=pid, parent=2, name="make", states="SSSS", call="read",
-                          ends=(2, *(each for each in everybody if each != pid)))
-            for pid in range(10, 30)]  # fmt: skip
+    many = [
+        ProcessSample(
+            pid=pid,
+            parent=2,
+            name="make",
+            states="SSSS",
+            call="read",
+            ends=(2, *(each for each in everybody if each != pid)),
+        )
+        for pid in range(10, 30)
+    ]
     return look(first, *many, *more, is_suspended=True, completed=0)
 
 
@@ -91,7 +101,9 @@ def test_processes_that_all_wait_for_each_other_are_judged_once() -> None:
     """One after the other, there are more ways through them than anybody can go."""
     assert cause(readers()) is None
     found = cause(readers(changed(CAT, pid=30, parent=10)))
-    assert found is not None and found.code == "disk-suspended" and found.subject == ("disk-suspended", "/dev/mapper/data")
+    assert (
+        found is not None and found.code == "disk-suspended" and found.subject == ("disk-suspended", "/dev/mapper/data")
+    )
 
 
 def test_a_process_of_which_not_all_moments_are_known() -> None:
@@ -134,8 +146,14 @@ CLIENT_WAITS = "psql (PID 2) waited for an answer from nslcd (PID 9)"
         (changed(SERVER, threads=6), ""),
         (changed(SERVER, threads=6, active_threads=1, sleeps_s=0, call="poll", sockets=CURL.sockets), ""),
         (changed(SERVER, threads=6, active_threads=1, sleeps_s=0, call="read", file="/dev/pts/1"), ""),
-        (changed(SERVER, threads=6, sleeps_s=0, sockets=CURL.sockets), "; nslcd (PID 9) waited for an answer from 10.0.0.9:80"),
-        (changed(SERVER, threads=6, active_threads=5, is_lock=True, file="/a"), "; nslcd (PID 9) waited for a lock on /a"),
+        (
+            changed(SERVER, threads=6, sleeps_s=0, sockets=CURL.sockets),
+            "; nslcd (PID 9) waited for an answer from 10.0.0.9:80",
+        ),
+        (
+            changed(SERVER, threads=6, active_threads=5, is_lock=True, file="/a"),
+            "; nslcd (PID 9) waited for a lock on /a",
+        ),
     ],
 )
 def test_a_wait_that_may_be_that_of_an_idle_thread_ends_the_sentence(server: ProcessSample, rest: str) -> None:

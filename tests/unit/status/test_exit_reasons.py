@@ -18,9 +18,21 @@ LATE = say("reasons.with-why", what=say("reasons.agent-late", time="20s"), why="
 def recorded(later: int, said: entries.Sentence | None = LATE):
     state = ReplicatedState(cib=Cib.empty())
     result = entries.ActionResult(
-        key="1:1:0:u", node="n1", executor="n1", resource="db", agent_class="ocf", provider="p", agent="a", operation="start",
-        interval_ms=0, rc=1, status=2, call_id=1, reason=in_words(said) if said else "no disk", said=entries.coded(said or ""),
-    )  # fmt: skip
+        key="1:1:0:u",
+        node="n1",
+        executor="n1",
+        resource="db",
+        agent_class="ocf",
+        provider="p",
+        agent="a",
+        operation="start",
+        interval_ms=0,
+        rc=1,
+        status=2,
+        call_id=1,
+        reason=in_words(said) if said else "no disk",
+        said=entries.coded(said or ""),
+    )
     apply_entry(state, result, Rules(feature_set="3.19.0", lineage_reached=True, later=later))
     return [record for record in state.cib.status.iter("lrm_rsc_op") if record.get("rc-code") == "1"]
 
@@ -28,7 +40,10 @@ def recorded(later: int, said: entries.Sentence | None = LATE):
 def test_the_code_stands_beside_the_text() -> None:
     found = recorded(entries.SAID_REASONS)
     assert found and all(exit_reason(each) == LATE for each in found)
-    assert all(each.get("exit-reason", "").startswith("Resource agent did not complete within 20s: waits for") for each in found)
+    assert all(
+        each.get("exit-reason", "").startswith("Resource agent did not complete within 20s: waits for")
+        for each in found
+    )
 
 
 def test_what_an_agent_has_written_is_its_text() -> None:
@@ -37,7 +52,9 @@ def test_what_an_agent_has_written_is_its_text() -> None:
 
 
 def test_members_of_earlier_releases_have_the_text_only() -> None:
-    assert [each.get(SAID) for each in recorded(entries.SAID_REASONS - 1)] == [None] * len(recorded(entries.SAID_REASONS))
+    assert [each.get(SAID) for each in recorded(entries.SAID_REASONS - 1)] == [None] * len(
+        recorded(entries.SAID_REASONS)
+    )
 
 
 @pytest.mark.parametrize("damaged", ["", "{", "[]", '{"code": 1}', "[" * 5_000])
@@ -66,10 +83,29 @@ def test_what_this_release_cannot_say_is_told_as_text(unknown: str) -> None:
 def test_so_are_causes_of_fencings() -> None:
     later = say("reasons.of-a-later-release")
     request = entries.FenceRequest(
-        id="f1", target="n2", boot_id="b", action="reboot", origin="n1", client="c", executor="n1", devices=(), timeout_ms=0,
-        delay_ms=0, cause="in words", at=0, said=later,
-    )  # fmt: skip
+        id="f1",
+        target="n2",
+        boot_id="b",
+        action="reboot",
+        origin="n1",
+        client="c",
+        executor="n1",
+        devices=(),
+        timeout_ms=0,
+        delay_ms=0,
+        cause="in words",
+        at=0,
+        said=later,
+    )
     result = entries.FenceResult(
-        id="f1", target="n2", boot_id="b", action="reboot", executor="n1", device="", confirmed=False, reason="in words", said=later
+        id="f1",
+        target="n2",
+        boot_id="b",
+        action="reboot",
+        executor="n1",
+        device="",
+        confirmed=False,
+        reason="in words",
+        said=later,
     )
     assert (request.why, result.why) == ("in words", "in words")

@@ -39,10 +39,20 @@ def request(
     operation: str = "start", interval_ms: int = 0, target: int = 0, action: int = 3, **more: object
 ) -> ActionRequest:
     values: dict[str, object] = {
-        "key": f"{action}:7:{target}:{UUID}", "node": "a", "executor": "a", "resource": "ip", "agent_class": "ocf",
-        "provider": "heartbeat", "agent": "Dummy", "operation": operation, "interval_ms": interval_ms,
-        "timeout_ms": 20_000, "target_rc": target, "parameters": {}, "meta": {"timeout": "20000"},
-    }  # fmt: skip
+        "key": f"{action}:7:{target}:{UUID}",
+        "node": "a",
+        "executor": "a",
+        "resource": "ip",
+        "agent_class": "ocf",
+        "provider": "heartbeat",
+        "agent": "Dummy",
+        "operation": operation,
+        "interval_ms": interval_ms,
+        "timeout_ms": 20_000,
+        "target_rc": target,
+        "parameters": {},
+        "meta": {"timeout": "20000"},
+    }
     return ActionRequest(**(values | more))  # type: ignore[arg-type]
 
 
@@ -50,11 +60,24 @@ def result(
     operation: str = "start", interval_ms: int = 0, rc: int = 0, target: int = 0, action: int = 3, **more: object
 ) -> ActionResult:
     values: dict[str, object] = {
-        "key": f"{action}:7:{target}:{UUID}", "node": "a", "executor": "a", "resource": "ip", "agent_class": "ocf",
-        "provider": "heartbeat", "agent": "Dummy", "operation": operation, "interval_ms": interval_ms, "rc": rc,
-        "status": 0, "call_id": 5, "reason": "", "started_at": 1000, "changed_at": 1001, "execution_ms": 21,
+        "key": f"{action}:7:{target}:{UUID}",
+        "node": "a",
+        "executor": "a",
+        "resource": "ip",
+        "agent_class": "ocf",
+        "provider": "heartbeat",
+        "agent": "Dummy",
+        "operation": operation,
+        "interval_ms": interval_ms,
+        "rc": rc,
+        "status": 0,
+        "call_id": 5,
+        "reason": "",
+        "started_at": 1000,
+        "changed_at": 1001,
+        "execution_ms": 21,
         "digest": "f2317cad3d54cec5d7d7aa7d0bf35cf8",
-    }  # fmt: skip
+    }
     return ActionResult(**(values | more))  # type: ignore[arg-type]
 
 
@@ -193,9 +216,6 @@ def test_the_instance_and_the_target_are_apart_from_the_executor(cib: Cib) -> No
     assert cib.status.find("node_state[@uname='r1']/lrm").get("id") == "r1"  # type: ignore[union-attr]
 
 
-# ---- fail counts ------------------------------------------------------------------------------------------------
-
-
 @pytest.mark.parametrize(
     ("failed", "count"),
     [
@@ -217,7 +237,9 @@ def test_the_instance_and_the_target_are_apart_from_the_executor(cib: Cib) -> No
         (result("monitor", 10_000, rc=1, status=status.CANCELLED), None),
     ],
 )
-def test_a_failure_sets_the_fail_count_and_the_time_if_it_counts(cib: Cib, failed: ActionResult, count: str | None) -> None:
+def test_a_failure_sets_the_fail_count_and_the_time_if_it_counts(
+    cib: Cib, failed: ActionResult, count: str | None
+) -> None:
     assert status.count_failure(cib, failed) == (count is not None)
     suffix = f"ip#{failed.operation}_{failed.interval_ms}"
     assert status.get_attribute(cib, "a", f"fail-count-{suffix}") == count
@@ -301,15 +323,14 @@ def test_clearing_one_operation_leaves_the_others_failures(cib: Cib) -> None:
 
 def sought(cib: Cib, node: str) -> list[str]:
     """Of what nothing is known there but that it may run."""
-    return [str(element.get("id")) for element in cib.status.iterfind(f"node_state[@uname='{node}']//lrm_resource[@sought]")]
+    return [
+        str(element.get("id")) for element in cib.status.iterfind(f"node_state[@uname='{node}']//lrm_resource[@sought]")
+    ]
 
 
 def cleared(**more: object) -> HistoryCleared:
     values: dict[str, object] = {"request": "r", "node": None, "resource": None}
     return HistoryCleared(**(values | more))  # type: ignore[arg-type]
-
-
-# ---- nodes and attributes ---------------------------------------------------------------------------------------
 
 
 def test_a_node_state_changes_only_in_what_is_given(cib: Cib) -> None:
@@ -379,9 +400,6 @@ def test_attributes_are_deleted_by_a_pattern(cib: Cib) -> None:
     assert not status.delete_attributes(cib, "a", "(") and not status.delete_attributes(cib, "nobody", ".")
 
 
-# ---- against the real thing -------------------------------------------------------------------------------------
-
-
 @pytest.mark.skipif(not VECTORS.exists(), reason="1 recorded status section: the shared vectors are not here")
 def test_recorded_status_is_written_alike() -> None:
     original = Cib.parse(json.loads(VECTORS.read_text())["cib"].encode())
@@ -410,15 +428,29 @@ def canonical(top: etree._Element) -> str:
 def as_result(resource: etree._Element, record: etree._Element) -> ActionResult:
     get = {str(name): str(value) for name, value in record.items()}
     return ActionResult(
-        key=get["transition-key"], node="node1", executor=get["on_node"], resource=str(resource.get("id")),
-        agent_class=str(resource.get("class")), provider=resource.get("provider"), agent=str(resource.get("type")),
-        operation=get["operation"], interval_ms=int(get["interval"]), rc=int(get["rc-code"]),
-        status=int(get["op-status"]), call_id=int(get["call-id"]), reason=get["exit-reason"],
-        started_at=int(get["last-rc-change"]), changed_at=int(get["last-rc-change"]),
-        execution_ms=int(get["exec-time"]), queue_ms=int(get["queue-time"]), digest=get["op-digest"],
-        restart_digest=get.get("op-restart-digest"), restart_parameters=get.get("op-force-restart"),
-        secure_digest=get.get("op-secure-digest"), secure_parameters=get.get("op-secure-params"),
-    )  # fmt: skip
+        key=get["transition-key"],
+        node="node1",
+        executor=get["on_node"],
+        resource=str(resource.get("id")),
+        agent_class=str(resource.get("class")),
+        provider=resource.get("provider"),
+        agent=str(resource.get("type")),
+        operation=get["operation"],
+        interval_ms=int(get["interval"]),
+        rc=int(get["rc-code"]),
+        status=int(get["op-status"]),
+        call_id=int(get["call-id"]),
+        reason=get["exit-reason"],
+        started_at=int(get["last-rc-change"]),
+        changed_at=int(get["last-rc-change"]),
+        execution_ms=int(get["exec-time"]),
+        queue_ms=int(get["queue-time"]),
+        digest=get["op-digest"],
+        restart_digest=get.get("op-restart-digest"),
+        restart_parameters=get.get("op-force-restart"),
+        secure_digest=get.get("op-secure-digest"),
+        secure_parameters=get.get("op-secure-params"),
+    )
 
 
 @pytest.mark.skipif(shutil.which("crm_mon") is None, reason="crm_mon is not installed")
@@ -439,7 +471,9 @@ def test_crm_mon_and_crm_simulate_understand_it(cib: Cib, tmp_path: Path) -> Non
     assert "ip\t(ocf:heartbeat:Dummy):\t FAILED a" in shown and "'not running' (it went away)" in shown
     assert "fail-count=1" in shown
     path = tmp_path / "cib.xml"
-    simulated = subprocess.run(["crm_simulate", "-x", str(path), "-S"], capture_output=True, text=True, timeout=PATIENCE_SECONDS)
+    simulated = subprocess.run(
+        ["crm_simulate", "-x", str(path), "-S"], capture_output=True, text=True, timeout=PATIENCE_SECONDS
+    )
     assert simulated.returncode == 0, simulated.stderr
     assert "Recover    ip" in simulated.stdout and "Resource action: ip              stop on a" in simulated.stdout
 
@@ -461,9 +495,20 @@ def show(cib: Cib, tmp_path: Path) -> str:
 def test_a_failure_reported_by_hand_counts():
     cib = Cib.empty(feature_set="3.16.1")
     result = ActionResult(
-        key="0:1:0:by-hand", node="n1", executor="n1", resource="r", agent_class="ocf", provider="heartbeat", agent="Dummy",
-        operation="asyncmon", interval_ms=0, rc=1, status=0, call_id=3, reason="by hand",
-    )  # fmt: skip
+        key="0:1:0:by-hand",
+        node="n1",
+        executor="n1",
+        resource="r",
+        agent_class="ocf",
+        provider="heartbeat",
+        agent="Dummy",
+        operation="asyncmon",
+        interval_ms=0,
+        rc=1,
+        status=0,
+        call_id=3,
+        reason="by hand",
+    )
     status.set_node_state(cib, "n1", "1", in_ccm=True, crmd="online", join="member", expected="member", origin="test")
     assert status.count_failure(cib, result)
     assert status.get_attribute(cib, "n1", "fail-count-r#asyncmon_0") == "1"

@@ -32,17 +32,38 @@ def steps(draw: st.DrawFn) -> Step:
     match draw(st.sampled_from(["pending", "result", "cancel", "clear", "attribute", "delete", "void", "erase"])):
         case "pending":
             request = ActionRequest(
-                key=key, node=node, executor="a", resource=resource, agent_class="ocf", provider="p", agent="x",
-                operation=operation, interval_ms=interval_ms, timeout_ms=1, target_rc=0, parameters={"p": draw(texts)},
-            )  # fmt: skip
+                key=key,
+                node=node,
+                executor="a",
+                resource=resource,
+                agent_class="ocf",
+                provider="p",
+                agent="x",
+                operation=operation,
+                interval_ms=interval_ms,
+                timeout_ms=1,
+                target_rc=0,
+                parameters={"p": draw(texts)},
+            )
             return lambda cib: status.record_pending(cib, request)
         case "result":
             result = ActionResult(
-                key=key, node=node, executor="a", resource=resource, agent_class="ocf", provider="p", agent="x",
-                operation=operation, interval_ms=interval_ms, rc=draw(st.sampled_from([0, 1, 7, 8, 99])),
-                status=draw(st.sampled_from([0, 1, 2, 4])), call_id=draw(st.integers(1, 9)), reason=draw(texts),
-                started_at=draw(st.integers(1, 3)), digest="d",
-            )  # fmt: skip
+                key=key,
+                node=node,
+                executor="a",
+                resource=resource,
+                agent_class="ocf",
+                provider="p",
+                agent="x",
+                operation=operation,
+                interval_ms=interval_ms,
+                rc=draw(st.sampled_from([0, 1, 7, 8, 99])),
+                status=draw(st.sampled_from([0, 1, 2, 4])),
+                call_id=draw(st.integers(1, 9)),
+                reason=draw(texts),
+                started_at=draw(st.integers(1, 3)),
+                digest="d",
+            )
             return lambda cib: status.record_result(cib, result) and (status.count_failure(cib, result) or True)
         case "cancel":
             cancel = ActionCancel(
@@ -51,10 +72,14 @@ def steps(draw: st.DrawFn) -> Step:
             return lambda cib: status.record_cancel(cib, cancel)
         case "clear":
             cleared = HistoryCleared(
-                request="q", node=draw(st.none() | nodes), resource=draw(st.none() | st.sampled_from(["r", "s", "s:0"])),
-                operation=draw(st.none() | st.just(operation)), failures_only=draw(st.booleans()),
-                failcounts=draw(st.booleans()), history=draw(st.booleans()),
-            )  # fmt: skip
+                request="q",
+                node=draw(st.none() | nodes),
+                resource=draw(st.none() | st.sampled_from(["r", "s", "s:0"])),
+                operation=draw(st.none() | st.just(operation)),
+                failures_only=draw(st.booleans()),
+                failcounts=draw(st.booleans()),
+                history=draw(st.booleans()),
+            )
             return lambda cib: clear_history(cib, cleared)
         case "attribute":
             name, value = draw(texts), draw(st.none() | texts)

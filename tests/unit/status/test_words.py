@@ -20,17 +20,33 @@ def fails(text: bytes, interval_ms: int = 0, at: int = 1001) -> str | None:
     cib = Cib.parse(text)
     operation = "monitor" if interval_ms else "start"
     failed = ActionResult(
-        key="3:7:0:fa2abf77-44e2-40bb-895d-e60b4c6a7e42", node="a", executor="a", resource="ip", agent_class="ocf", provider="heartbeat",
-        agent="Dummy", operation=operation, interval_ms=interval_ms, rc=1, status=0, call_id=5, reason="", started_at=1000, changed_at=at,
-        execution_ms=21, digest="f2317cad3d54cec5d7d7aa7d0bf35cf8",
-    )  # fmt: skip
+        key="3:7:0:fa2abf77-44e2-40bb-895d-e60b4c6a7e42",
+        node="a",
+        executor="a",
+        resource="ip",
+        agent_class="ocf",
+        provider="heartbeat",
+        agent="Dummy",
+        operation=operation,
+        interval_ms=interval_ms,
+        rc=1,
+        status=0,
+        call_id=5,
+        reason="",
+        started_at=1000,
+        changed_at=at,
+        execution_ms=21,
+        digest="f2317cad3d54cec5d7d7aa7d0bf35cf8",
+    )
     status.count_failure(cib, failed)
     return status.get_attribute(cib, "a", f"fail-count-ip#{operation}_{interval_ms}")
 
 
 @pytest.mark.parametrize(("value", "count"), [("No", "1"), ("false", "1"), ("fasle", "INFINITY"), ("yes", "INFINITY")])
 def test_whether_a_failed_start_is_fatal(value: str, count: str) -> None:
-    text = CONFIGURATION.replace(b'name="stonith-enabled" value="false"', f'name="start-failure-is-fatal" value="{value}"'.encode())
+    text = CONFIGURATION.replace(
+        b'name="stonith-enabled" value="false"', f'name="start-failure-is-fatal" value="{value}"'.encode()
+    )
     assert fails(text) == count
 
 

@@ -69,7 +69,9 @@ def test_what_took_the_place_of_a_fork_is_always_kept(tmp_path: Path) -> None:
     assert isinstance(last, Whole) and last.fork == "fork-1-3-x"
 
 
-def test_it_is_bounded_by_size_and_age_and_the_newest_file_stays(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_it_is_bounded_by_size_and_age_and_the_newest_file_stays(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(writer, "HISTORY_FILE_BYTES", 1)
     monkeypatch.setattr(writer, "HISTORY_BYTES_MAX", 3_000)
     book = History(tmp_path)
@@ -111,8 +113,12 @@ def test_a_damaged_record_and_one_of_a_later_release_cost_themselves_alone() -> 
     later = frame(Later(7))  # type: ignore[arg-type]
     found = list(records(steps[0] + bytes(damaged) + steps[2] + later + steps[3] + steps[0][:-5]))
     assert [record.position.index if isinstance(record, HistoryStep) else record for record in found] == [
-        1, Unreadable(say("history.damaged")), 3, Unreadable(say("history.later-release")), 4,
-    ]  # fmt: skip
+        1,
+        Unreadable(say("history.damaged")),
+        3,
+        Unreadable(say("history.later-release")),
+        4,
+    ]
     assert list(records(b"no history at all")) == [Unreadable(say("history.damaged"))]
 
 

@@ -249,7 +249,9 @@ def test_a_full_disk_loses_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPat
             storage.append([(Position(1, 3), b"does not fit")])
         with pytest.raises(StorageError, match="No space left"):
             storage.save_state(2, Position(1, 3), OTHER)
-    with pytest.raises(StorageError, match="refusing further changes"):  # it was asked for before the first one was refused
+    with pytest.raises(
+        StorageError, match="refusing further changes"
+    ):  # it was asked for before the first one was refused
         storage.append([(Position(1, 4), b"fits, and means nothing without the one before")])
     storage.close()
     again = load(tmp_path)

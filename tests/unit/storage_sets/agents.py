@@ -7,14 +7,30 @@ from pathlib import Path
 OWN = Path(__file__).parents[3] / "agents" / "resource"
 # parameters and actions (name: timeout, interval) of what a storage set is made of
 AGENTS: dict[str, tuple[tuple[str, ...], dict[str, tuple[int, int]]]] = {
-    "heartbeat/makeRAID": (("set", "disks", "controller", "journal"), {"start": (60, 0), "stop": (60, 0), "monitor": (20, 10)}),
+    "heartbeat/makeRAID": (
+        ("set", "disks", "controller", "journal"),
+        {"start": (60, 0), "stop": (60, 0), "monitor": (20, 10)},
+    ),
     "quorate/VolumeFront": (
         ("set", "volume", "serial", "portals", "hold_limit"),
-        {"start": (60, 0), "stop": (60, 0), "promote": (60, 0), "demote": (60, 0), "notify": (30, 0), "monitor": (20, 10)},
+        {
+            "start": (60, 0),
+            "stop": (60, 0),
+            "promote": (60, 0),
+            "demote": (60, 0),
+            "notify": (30, 0),
+            "monitor": (20, 10),
+        },
     ),
     "quorate/NetworkPort": (("interface", "name", "patience"), {"start": (20, 0), "stop": (20, 0), "monitor": (20, 2)}),
-    "quorate/NfsClients": (("directories", "server", "grace"), {"start": (120, 0), "stop": (120, 0), "monitor": (60, 5)}),
-    "heartbeat/Filesystem": (("device", "directory", "fstype"), {"start": (60, 0), "stop": (60, 0), "monitor": (40, 20)}),
+    "quorate/NfsClients": (
+        ("directories", "server", "grace"),
+        {"start": (120, 0), "stop": (120, 0), "monitor": (60, 5)},
+    ),
+    "heartbeat/Filesystem": (
+        ("device", "directory", "fstype"),
+        {"start": (60, 0), "stop": (60, 0), "monitor": (40, 20)},
+    ),
     "heartbeat/exportfs": (
         ("directory", "clientspec", "options", "fsid"),
         {"start": (40, 0), "stop": (120, 0), "monitor": (20, 10)},
@@ -22,7 +38,14 @@ AGENTS: dict[str, tuple[tuple[str, ...], dict[str, tuple[int, int]]]] = {
     "heartbeat/IPaddr2": (("ip", "cidr_netmask", "nic"), {"start": (20, 0), "stop": (20, 0), "monitor": (20, 10)}),
     "linbit/drbd": (
         ("drbd_resource",),
-        {"start": (240, 0), "stop": (100, 0), "promote": (90, 0), "demote": (90, 0), "notify": (90, 0), "monitor": (20, 20)},
+        {
+            "start": (240, 0),
+            "stop": (100, 0),
+            "promote": (90, 0),
+            "demote": (90, 0),
+            "notify": (90, 0),
+            "monitor": (20, 20),
+        },
     ),
 }
 
@@ -45,7 +68,7 @@ def stand_in(directory: Path, name: str, answer: str = "exit 0") -> None:
     path.parent.mkdir(parents=True, exist_ok=True)
     path.unlink(missing_ok=True)
     text = _metadata(path.name, *AGENTS[name])
-    path.write_text(f'#!/bin/sh\nif [ "$1" != meta-data ]; then {answer}; fi\ncat <<\'END\'\n{text}END\n')
+    path.write_text(f"#!/bin/sh\nif [ \"$1\" != meta-data ]; then {answer}; fi\ncat <<'END'\n{text}END\n")
     path.chmod(0o755)
 
 

@@ -29,8 +29,16 @@ def with_set(
     address: IPv4Interface | IPv6Interface | None = None,
 ) -> Cib:
     """`changes`: words of the lines to write otherwise; `without`: ids of objects to leave out."""
-    wanted = Wanted(name="md11", disks=("/dev/shelf/d0", "/dev/shelf/d1"), volumes=(Volume(name="lun"),), home=nodes[0],
-                    export=export, ports=("san1",), address=address, clients="10.0.0.0/24")  # fmt: skip
+    wanted = Wanted(
+        name="md11",
+        disks=("/dev/shelf/d0", "/dev/shelf/d1"),
+        volumes=(Volume(name="lun"),),
+        home=nodes[0],
+        export=export,
+        ports=("san1",),
+        address=address,
+        clients="10.0.0.0/24",
+    )
     found = cib.copy()
     context = Context(find=found.find_id, agent=_agent, old_acls=False)
     for line in layout.lines(wanted, storage_of(found.root), nodes, {"lun": "5e711000"}, 1):

@@ -26,7 +26,10 @@ class LivingManager(FakeManager):
         return super()._work(request)
 
     def settle(self) -> None:
-        root, now = etree.fromstring(self.cib.serialize()), int(time.time())  # by which the commands reckon how long a move lasts
+        root, now = (
+            etree.fromstring(self.cib.serialize()),
+            int(time.time()),
+        )  # by which the commands reckon how long a move lasts
         for _ in range(ROUNDS_MAX):
             found = schedule(root, now)
             assert found.working_set is not None

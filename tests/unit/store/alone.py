@@ -64,7 +64,9 @@ class Client:
     def __init__(self, port: int) -> None:
         self.port = port
 
-    def ask(self, path: str, body: Any = None, method: str = "POST", headers: dict[str, str] | None = None) -> tuple[int, Any]:
+    def ask(
+        self, path: str, body: Any = None, method: str = "POST", headers: dict[str, str] | None = None
+    ) -> tuple[int, Any]:
         connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=20)
         try:
             data = body if isinstance(body, bytes) else json.dumps(body or {}).encode()
@@ -115,7 +117,11 @@ def served(store: Alone, directory: Path, allow: dict[str, str] | None = None) -
         listening = bind("127.0.0.1", 0, 512)
         port = listening.getsockname()[1]
         link, lease_link = StoreLink(directory / "store"), StoreLink(directory / "store")
-        server = make_server(Application("n1", f"http://127.0.0.1:{port}", link, lease_link, Users(allow or {ME: "/"}, lambda user: None)))
+        server = make_server(
+            Application(
+                "n1", f"http://127.0.0.1:{port}", link, lease_link, Users(allow or {ME: "/"}, lambda user: None)
+            )
+        )
         linked = {asyncio.create_task(link.run()), asyncio.create_task(lease_link.run())}
         served = asyncio.create_task(server.serve([listening]))
         made.append((asyncio.get_running_loop(), ended, port))

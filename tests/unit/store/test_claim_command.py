@@ -144,7 +144,9 @@ def test_a_claim_is_given_back_after_a_long_fencing(store: Played, monkeypatch: 
     monkeypatch.setattr(holding, "AGAIN_SECONDS", 0.01)
     later = {10: rq.Claimed("backup", "", is_mine=False)}
     mine = rq.Claimed("backup", "n1", is_mine=True)
-    store.answer = lambda request: mine if isinstance(request, rq.Claim) else later.get(len(store.asked), rq.Unavailable("not-off"))
+    store.answer = lambda request: (
+        mine if isinstance(request, rq.Claim) else later.get(len(store.asked), rq.Unavailable("not-off"))
+    )
     assert run("backup", "--", "true")[0] == 0 and len(store.asked) == 10
 
 
@@ -154,7 +156,9 @@ def test_the_claim_of_a_command_that_was_ended_is_given_back(store: Played) -> N
     assert run("backup", "--", "sleep", "60")[0] == 75 and isinstance(store.asked[-1], rq.Release)
 
 
-def test_who_waits_until_a_claim_is_given_back_is_told_and_may_end_it(store: Played, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_who_waits_until_a_claim_is_given_back_is_told_and_may_end_it(
+    store: Played, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The exit code stays that of the command."""
     monkeypatch.setattr(holding, "BLINK_SECONDS", 0.0)
     monkeypatch.setattr(holding, "AGAIN_SECONDS", 0.011)
@@ -198,7 +202,9 @@ claim(["backup", "--", "sh", "-c", "read word && echo got $word"])
 def test_a_command_reads_from_the_terminal(store: Played) -> None:
     """`rsync` may ask for a password."""
     terminal, end = pty.openpty()
-    process = subprocess.Popen([sys.executable, "-c", IN_TERMINAL], stdin=end, stdout=end, stderr=end, start_new_session=True)
+    process = subprocess.Popen(
+        [sys.executable, "-c", IN_TERMINAL], stdin=end, stdout=end, stderr=end, start_new_session=True
+    )
     os.close(end)
     os.write(terminal, b"secret\n")
     said = b""

@@ -34,7 +34,10 @@ class Pair:
     """Two machines whose disks and messages work at once."""
 
     def __init__(self) -> None:
-        self.stores = {f"n{n}": Store(f"n{n}", f"n{3 - n}", f"b{n}", f"d{n}", Image(cluster=1, crew=BOTH), None, n, 0) for n in (1, 2)}
+        self.stores = {
+            f"n{n}": Store(f"n{n}", f"n{3 - n}", f"b{n}", f"d{n}", Image(cluster=1, crew=BOTH), None, n, 0)
+            for n in (1, 2)
+        }
         self.now = 0
         self._answers: list[rq.Reply] = []
         self._views = itertools.count(1)
@@ -64,7 +67,9 @@ class Pair:
         for node, event in events:
             for effect in self.stores[node].handle(event, self.now):
                 if isinstance(effect, fx.Send):
-                    events += [(receiver, ev.MessageHeard(effect.message, receiver == node)) for receiver in self.stores]
+                    events += [
+                        (receiver, ev.MessageHeard(effect.message, receiver == node)) for receiver in self.stores
+                    ]
                 elif isinstance(effect, fx.Save | fx.Replace):
                     events.append((node, ev.Saved(effect.number)))
                 elif isinstance(effect, fx.Answer):
@@ -82,7 +87,11 @@ def test_a_claim_of_a_disabled_store_stays_until_its_holder_releases_it() -> Non
     assert pair.ask("n1", rq.Claim("job", holder="h")) == rq.Unavailable("leaving")
     pair.wait(60)
     assert pair.ask("n1", rq.Release("job")) == rq.Refused(code="held-by-command", about="job")
-    assert pair.ask("n1", rq.Release("job", "another")) == pair.ask("n2", rq.Claim("job")) == rq.Claimed("job", "n1", is_mine=False)
+    assert (
+        pair.ask("n1", rq.Release("job", "another"))
+        == pair.ask("n2", rq.Claim("job"))
+        == rq.Claimed("job", "n1", is_mine=False)
+    )
     assert pair.ask("n1", rq.Release("job", "h")) == rq.Claimed("job", "", is_mine=False)
     assert pair.ask("n2", rq.Claim("job")) == rq.Claimed("job", "n2", is_mine=True)
     assert pair.ask("n1", rq.Release("job")) == rq.Claimed("job", "n2", is_mine=False)
@@ -141,7 +150,11 @@ def test_an_exception_is_recorded_for_one_process_without_its_text(
     with pytest.raises(Exited, match="70"):
         asyncio.run(service._guard(service._tick()))
     fault = faults.take_fault(tmp_path)
-    assert fault is not None and fault.cause.startswith("ZeroDivisionError in fail (test_disabled.py:") and "secret" not in fault.cause
+    assert (
+        fault is not None
+        and fault.cause.startswith("ZeroDivisionError in fail (test_disabled.py:")
+        and "secret" not in fault.cause
+    )
     assert faults.take_fault(tmp_path) is None
 
 

@@ -84,7 +84,9 @@ def test_the_etcd_gateway_counts_nested_operations_in_total(tmp_path: Path) -> N
     store.open()
     deletion = {"request_delete_range": {"key": coded("/service/"), "range_end": coded("/service/")}}
     with served(store, tmp_path) as client:
-        status, answer = client.ask("/v3/kv/txn", {"success": [{"request_txn": {"compare": [], "success": [deletion] * 128}}] * 4})
+        status, answer = client.ask(
+            "/v3/kv/txn", {"success": [{"request_txn": {"compare": [], "success": [deletion] * 128}}] * 4}
+        )
         assert status == 200
         short = {"request_delete_range": {"key": coded("/a")}}
         status, answer = client.ask("/v3/kv/txn", {"success": [{"request_txn": {"success": [short] * 128}}] * 9})
@@ -140,6 +142,10 @@ def test_a_store_in_the_crash_loop_of_an_earlier_release_opens_with_all_its_data
 def test_a_foreign_value_in_the_place_of_a_claim_raises_nothing(request_: rq.Request) -> None:
     store = Alone()
     store.open()
-    store.happens(ev.Asked(1, rq.Do(Transaction(then=(Put(b"quorate/claims/job", b"[" * 5000), Put(b"quorate/claims/\xff", b"\xff"))))))
+    store.happens(
+        ev.Asked(
+            1, rq.Do(Transaction(then=(Put(b"quorate/claims/job", b"[" * 5000), Put(b"quorate/claims/\xff", b"\xff"))))
+        )
+    )
     store.happens(ev.Asked(2, request_))
     assert store.node.log.count == store.node.log.length and store.node.clients.claims == 2

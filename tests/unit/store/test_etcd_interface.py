@@ -37,7 +37,9 @@ def race(name: str, lease: str) -> dict[str, object]:
 def test_one_wins_the_race_for_the_leader_key_and_keeps_it_by_renewing_its_lease(client: Client) -> None:
     leases = [client.ask("/v3/lease/grant", {"TTL": 20})[1] for _ in range(2)]
     assert all(lease["TTL"] == "20" for lease in leases) and leases[0]["ID"] != leases[1]["ID"]
-    won, lost = (client.ask("/v3/kv/txn", race(name, lease["ID"]))[1] for name, lease in zip(("pg1", "pg2"), leases, strict=True))
+    won, lost = (
+        client.ask("/v3/kv/txn", race(name, lease["ID"]))[1] for name, lease in zip(("pg1", "pg2"), leases, strict=True)
+    )
     assert won["succeeded"] and won["responses"][0]["response_put"]["header"]["revision"] == won["header"]["revision"]
     assert "succeeded" not in lost and "responses" not in lost
     assert client.ask("/v3/lease/keepalive", {"ID": leases[0]["ID"]})[1]["result"]["TTL"] == "20"
@@ -46,8 +48,13 @@ def test_one_wins_the_race_for_the_leader_key_and_keeps_it_by_renewing_its_lease
     assert client.read(LEADER) == {}
     assert "TTL" not in client.ask("/v3/lease/keepalive", {"ID": leases[0]["ID"]})[1]["result"]
     assert client.put(LEADER, "pg1", lease=leases[0]["ID"]) == (
-        404, {"error": "etcdserver: requested lease not found", "message": "etcdserver: requested lease not found", "code": 5}
-    )  # fmt: skip
+        404,
+        {
+            "error": "etcdserver: requested lease not found",
+            "message": "etcdserver: requested lease not found",
+            "code": 5,
+        },
+    )
 
 
 def test_a_watch_begins_with_the_revision_that_was_read_and_misses_nothing(client: Client) -> None:
@@ -125,7 +132,13 @@ def test_users_have_only_their_keys(store: Alone, tmp_path: Path) -> None:
         ("/v3/kv/put", {"key": "L2E=", "value": coded("x" * 62_000)}, 413, 3, "too large"),
         ("/v3/kv/put", b" " * 200_000, 413, 3, "too large"),
         ("/v3/kv/range", {"key": "L2E=", "revision": "5"}, 501, 12, "no revision"),
-        ("/v3/kv/txn", {"compare": [{"key": "L2E=", "target": "VERSION", "version": "1"}]}, 501, 12, "compares VALUE, CREATE and MOD"),
+        (
+            "/v3/kv/txn",
+            {"compare": [{"key": "L2E=", "target": "VERSION", "version": "1"}]},
+            501,
+            12,
+            "compares VALUE, CREATE and MOD",
+        ),
         ("/v3/kv/txn", {"compare": [{"key": "L2E=", "target": []}]}, 501, 12, "compares VALUE, CREATE and MOD"),
         ("/v3/kv/txn", {"success": [{"request_range": {"key": "L2E="}}]}, 501, 12, "put, deleterange"),
         ("/v3/kv/txn", {"success": [{"request_put": {"key": "L2E="}}] * 2}, 400, 3, "duplicate key"),
@@ -135,7 +148,7 @@ def test_users_have_only_their_keys(store: Alone, tmp_path: Path) -> None:
         ("/v3/auth/authenticate", {"name": "a", "password": "b"}, 412, 9, "etcdserver: authentication is not enabled"),
         ("/v3/watch", {"cancel_request": {"watch_id": "1"}}, 501, 12, "no cancel_request"),
     ],
-)  # fmt: skip
+)
 def test_each_refusal_has_its_code_and_says_what_is_wrong(
     client: Client, path: str, body: object, status: int, code: int, words: str
 ) -> None:

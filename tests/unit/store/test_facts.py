@@ -22,13 +22,34 @@ from quorate.store.facts import ANSWER_SECONDS, Follower, holdup, known
 
 def status(presence: str, device: str = "power", state: str = "success", boot: str = "b2") -> StatusReply:
     node = NodeFacts(
-        id=2, name="n2", in_view=False, manager=False, synced=False, boot_id="b2", feature_set="", votes=1, presence=presence
-    )  # fmt: skip
+        id=2,
+        name="n2",
+        in_view=False,
+        manager=False,
+        synced=False,
+        boot_id="b2",
+        feature_set="",
+        votes=1,
+        presence=presence,
+    )
     fence = FenceRecord(
-        id="1", target="n2", action="reboot", origin="n1", client="", executor="n1", device=device, state=state, reason="", cause="",
-        began_at=0, ended_at=1, boot_id=boot,
-    )  # fmt: skip
-    return StatusReply(serial=1, nodes=(node,), fences=(fence,), rights=("keep", "take-over"), configuration_synced=True)
+        id="1",
+        target="n2",
+        action="reboot",
+        origin="n1",
+        client="",
+        executor="n1",
+        device=device,
+        state=state,
+        reason="",
+        cause="",
+        began_at=0,
+        ended_at=1,
+        boot_id=boot,
+    )
+    return StatusReply(
+        serial=1, nodes=(node,), fences=(fence,), rights=("keep", "take-over"), configuration_synced=True
+    )
 
 
 def is_off(reply: StatusReply) -> bool:
@@ -40,7 +61,14 @@ def test_a_power_switch_and_a_person_are_believed() -> None:
 
 
 @pytest.mark.parametrize(
-    "reply", [status("down", "disks"), status("lapsed"), status("lost"), status("down", state="failed"), status("down", boot="b1")]
+    "reply",
+    [
+        status("down", "disks"),
+        status("lapsed"),
+        status("lost"),
+        status("down", state="failed"),
+        status("down", boot="b1"),
+    ],
 )
 def test_no_other_state_counts_as_off(reply: StatusReply) -> None:
     assert not is_off(reply)
@@ -58,7 +86,12 @@ def test_no_other_state_counts_as_off(reply: StatusReply) -> None:
 def test_who_is_refused_hears_what_the_cluster_waits_for(presence: str, is_maintenance: bool, words: str) -> None:
     sentences = [say("manager.being-fenced", node=name, devices=("power",)) for name in ("n3", "n2")]
     waiting = [protocol.Waiting(code="device", text="", said=said) for said in sentences]
-    because = holdup(msgspec.structs.replace(status(presence), waiting=tuple(waiting)), "n2", is_off=False, is_maintenance=is_maintenance)
+    because = holdup(
+        msgspec.structs.replace(status(presence), waiting=tuple(waiting)),
+        "n2",
+        is_off=False,
+        is_maintenance=is_maintenance,
+    )
     said = in_words(why_not(Unavailable("not-off", about="n2", because=because)))
     assert said.startswith("the store waits until n2 is surely off") and words in said
     assert words not in in_words(why_not(Unavailable("disk", about="n2", because=because)))
@@ -85,7 +118,9 @@ class Asked(Follower):
             text = f'<resource-agent name="x"><parameters/>{actions}</resource-agent>'
             return protocol.Reply(serial=1, data=text.encode() if self.answers else None, rc=0 if self.answers else 5)
         self.times += 1
-        devices = "".join(f'<primitive id="{name}" class="stonith" type="{agent}"/>' for name, agent in self.agents.items())
+        devices = "".join(
+            f'<primitive id="{name}" class="stonith" type="{agent}"/>' for name, agent in self.agents.items()
+        )
         data = (
             '<cib epoch="1" num_updates="0" admin_epoch="0"><configuration><crm_config/><nodes/>'
             f"<resources>{devices}</resources><constraints/><fencing-topology>{self.levels}</fencing-topology></configuration><status/></cib>"
@@ -104,7 +139,8 @@ def fenced(number: str, device: str) -> StatusReply:
 
 def levels_of(levels: list[str]) -> str:
     return "".join(
-        f'<fencing-level id="l{index}" index="{index}" target="n2" devices="{devices}"/>' for index, devices in enumerate(levels, 1)
+        f'<fencing-level id="l{index}" index="{index}" target="n2" devices="{devices}"/>'
+        for index, devices in enumerate(levels, 1)
     )
 
 
@@ -117,7 +153,8 @@ def test_a_device_that_gets_another_agent_is_asked_for_anew() -> None:
 
 
 @pytest.mark.parametrize(
-    ("levels", "is_power"), [(["ipmi,disks"], True), (["disks"], False), (["ipmi", "disks"], False), (["ipmi,disks", "disks"], False)]
+    ("levels", "is_power"),
+    [(["ipmi,disks"], True), (["disks"], False), (["ipmi", "disks"], False), (["ipmi,disks", "disks"], False)],
 )
 def test_a_level_of_several_devices_cuts_the_power_if_one_of_them_does(levels: list[str], is_power: bool) -> None:
     """The record names the last one."""
@@ -136,7 +173,9 @@ def test_a_level_of_several_devices_cuts_the_power_if_one_of_them_does(levels: l
         (["ipmi,other", "pdu,other"], "fence_a", True),
     ],
 )
-def test_an_agent_that_tells_nothing_hides_no_power_cut(levels: list[str], silent: str, is_power: bool, hangs: bool) -> None:
+def test_an_agent_that_tells_nothing_hides_no_power_cut(
+    levels: list[str], silent: str, is_power: bool, hangs: bool
+) -> None:
     """Else the store stays closed although the other node is off."""
     follower = Asked(ipmi="fence_ipmilan", pdu="fence_pdu", other="fence_a" if silent == "fence_a" else "fence_scsi")
     follower.levels = levels_of(levels)
@@ -148,7 +187,11 @@ def test_an_agent_that_tells_nothing_hides_no_power_cut(levels: list[str], silen
 
 def test_what_cannot_be_known_is_asked_for_once_and_what_can_be_again() -> None:
     follower = Asked(power="fence_ipmilan")
-    assert not follower.learns(fenced("1", "deleted")) and not follower.learns(fenced("1", "deleted")) and follower.times == 1
+    assert (
+        not follower.learns(fenced("1", "deleted"))
+        and not follower.learns(fenced("1", "deleted"))
+        and follower.times == 1
+    )
     follower.answers = False
     assert not follower.learns(fenced("2", "power"))
     follower.answers = True

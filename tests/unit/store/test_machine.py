@@ -57,9 +57,15 @@ def test_a_mark_of_another_boot_or_generation_counts_for_nothing() -> None:
 def test_a_person_opens_a_closed_store_and_the_generation_jumps_to_the_time() -> None:
     one = store(Image(cluster=5, crew=CREW))
     one.handle(LOST, 0)
-    replaced = [effect for effect in one.handle(ev.AcceptLoss(at_ms=1_700_000_000_000), 0) if isinstance(effect, fx.Replace)]
+    replaced = [
+        effect for effect in one.handle(ev.AcceptLoss(at_ms=1_700_000_000_000), 0) if isinstance(effect, fx.Replace)
+    ]
     one.handle(ev.Saved(replaced[0].number), SECOND)
-    assert one.mode is Mode.ALONE and one.log.crew == Crew(1_700_000_000, ("d1",)) and one.log.table.revision >= 1_700_000_000_000
+    assert (
+        one.mode is Mode.ALONE
+        and one.log.crew == Crew(1_700_000_000, ("d1",))
+        and one.log.table.revision >= 1_700_000_000_000
+    )
 
 
 def test_a_node_that_cannot_read_its_files_lets_the_other_one_go_on() -> None:
@@ -71,7 +77,10 @@ def test_a_node_that_cannot_read_its_files_lets_the_other_one_go_on() -> None:
 
 
 def test_a_full_disk_is_named() -> None:
-    one = store(Image(cluster=5, crew=Crew(4, ("d1",))), UnbrokenMark(boot="b1", generation=4, met="b2", is_gone=True, is_off=True))
+    one = store(
+        Image(cluster=5, crew=Crew(4, ("d1",))),
+        UnbrokenMark(boot="b1", generation=4, met="b2", is_gone=True, is_off=True),
+    )
     effects = one.handle(LOST, 0)
     for _ in range(2):  # the journal, then all anew
         number = next(effect.number for effect in effects if isinstance(effect, fx.Save | fx.Replace))
@@ -93,14 +102,14 @@ def test_values_that_a_person_has_given_up_are_kept_when_their_disk_joins() -> N
     mine = next(effect.message for effect in one.handle(ev.Viewed((1,), True), 0) if isinstance(effect, fx.Send))
     theirs = StoreHello(
         view=(1,), node="n2", boot="b2", disk="d2", cluster=5, crew=given.crew, length=0, digest=0, is_unbroken=True
-    )  # fmt: skip
+    )
     one.handle(ev.MessageHeard(mine, is_own=True), 0)
     one.handle(ev.MessageHeard(theirs, is_own=False), 0)
-    kept, joined = one.handle(ev.MessageHeard(ImagePiece(view=(1,), data=encode_image(given), is_last=True), is_own=False), 0)
+    kept, joined = one.handle(
+        ev.MessageHeard(ImagePiece(view=(1,), data=encode_image(given), is_last=True), is_own=False), 0
+    )
     assert isinstance(kept, fx.KeepValues) and kept.image.rows == rows and isinstance(joined, fx.Replace)
 
-
-# ---- two nodes that meet --------------------------------------------------------------------------------------------
 
 ALONE = Image(cluster=5, crew=Crew(4, ("d1",)))
 GONE = UnbrokenMark(boot="b1", generation=4, met="b2", is_gone=True, is_off=True)
@@ -129,7 +138,9 @@ def meets(one: Store, theirs: Crew = Crew(), at: int = 0, disk: str = "d2") -> l
         if isinstance(effect, fx.Send):
             one.handle(ev.MessageHeard(effect.message, is_own=True), at)
     cluster = 5 if theirs.disks else 0
-    hello = StoreHello(view=(1,), node="n2", boot="b3", disk=disk, cluster=cluster, crew=theirs, length=0, digest=0, is_unbroken=False)
+    hello = StoreHello(
+        view=(1,), node="n2", boot="b3", disk=disk, cluster=cluster, crew=theirs, length=0, digest=0, is_unbroken=False
+    )
     return happens(one, ev.MessageHeard(hello, is_own=False), at)
 
 
@@ -142,7 +153,9 @@ def joins(one: Store, at: int = 0) -> list[fx.Effect]:
 def test_a_node_that_leaves_while_it_is_alone_lets_the_next_one_go_on() -> None:
     """Its services may still stop when the other one comes back, which would wait until this one is off."""
     one = alone()
-    assert not any(isinstance(effect, fx.Send) for effect in happens(one, ev.StoreLeaves(), 0)) and one.mode is Mode.ALONE
+    assert (
+        not any(isinstance(effect, fx.Send) for effect in happens(one, ev.StoreLeaves(), 0)) and one.mode is Mode.ALONE
+    )
     meets(one)
     assert one.mode is Mode.MEETING  # only this disk has the values
     sent = [effect.message for effect in joins(one) if isinstance(effect, fx.Send)]
@@ -152,7 +165,9 @@ def test_a_node_that_leaves_while_it_is_alone_lets_the_next_one_go_on() -> None:
 def test_a_lease_that_runs_out_during_trouble_with_the_disk_ends_after_it() -> None:
     one = alone()
     happens(one, ev.Asked(1, rq.Claim("backup", 10_000)), 0)
-    number = next(effect.number for effect in one.handle(ev.Asked(2, rq.Claim("other")), 0) if isinstance(effect, fx.Save))
+    number = next(
+        effect.number for effect in one.handle(ev.Asked(2, rq.Claim("other")), 0) if isinstance(effect, fx.Save)
+    )
     broken = one.handle(ev.NotSaved(number), 0)
     one.handle(ev.NotSaved(next(effect.number for effect in broken if isinstance(effect, fx.Replace))), 0)
     assert one.why_not() == "disk"
@@ -210,9 +225,6 @@ def test_no_loss_is_accepted_while_the_two_meet() -> None:
     broken = Store("n1", "n2", "b1", "", Image(), None, fresh=1, now=0, broken="disk-full")
     broken.handle(LOST, 0)
     assert broken.why_no_loss() == "disk-full"
-
-
-# ---- what the managers are told -------------------------------------------------------------------------------------
 
 
 def test_a_new_process_tells_nothing_until_it_knows_what_counts() -> None:

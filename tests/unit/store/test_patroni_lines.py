@@ -50,10 +50,10 @@ def test_the_lines_name_the_address_of_the_store() -> None:
         ('listen = "10.0.0.1:2379"', "there nobody knows which user asks"),
         ('listen = "2379"', "is not an address and a port"),
         ('allow = { postgres = "service" }', "the keys of postgres cannot begin with 'service'"),
-        ('allow = { postgres = 7 }', "the keys of postgres cannot begin with 7"),
+        ("allow = { postgres = 7 }", "the keys of postgres cannot begin with 7"),
         ('allow = "postgres"', "is not a table"),
     ],
-)  # fmt: skip
+)
 def test_a_wrong_place_or_user_is_refused(line: str, words: str) -> None:
     with pytest.raises(SettingsError, match=words):
         with_store(line)

@@ -39,7 +39,9 @@ class FakeStore(StoreConnection):
     def release(self, *, keep_until: float = 0.0, terminated_at: float = math.inf) -> bool:
         """Return whether the name was released."""
         with contextlib.suppress(CommandFailed):
-            releasing.release_patiently(self, "job", "holder", keep_until=keep_until, is_terminated=lambda: self.now >= terminated_at)
+            releasing.release_patiently(
+                self, "job", "holder", keep_until=keep_until, is_terminated=lambda: self.now >= terminated_at
+            )
             return True
         return False
 
@@ -52,7 +54,9 @@ def store(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeStore:
     return fake
 
 
-def test_a_store_that_cannot_decide_is_awaited_without_a_limit(store: FakeStore, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_store_that_cannot_decide_is_awaited_without_a_limit(
+    store: FakeStore, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(releasing, "RETRY_SECONDS_MAX", 600.0)
     store.answer = lambda request: WAITING if store.now < 2 * DAY else FREE
     assert store.release()

@@ -44,7 +44,15 @@ def test_many_locks_do_not_push_out_the_leader() -> None:
 
 
 def test_no_key_becomes_an_order_to_the_cluster() -> None:
-    keys = b"/standby", b"/maintenance/", b"//shutdown", b"/terminate/\xff", b"/master/db", b"/fail/count/db", b"/fail-count/db"
+    keys = (
+        b"/standby",
+        b"/maintenance/",
+        b"//shutdown",
+        b"/terminate/\xff",
+        b"/master/db",
+        b"/fail/count/db",
+        b"/fail-count/db",
+    )
     assert attribute_names(keys) == frozenset()
 
 

@@ -39,7 +39,9 @@ class Store:
         return rq.Found(revision=self.table.revision, rows=self.table.found(request.key, request.end))
 
     def looks(self) -> rq.StoreState:
-        return rq.StoreState(node="n1", other="n2", mode="both", why="", generation=1, revision=1, keys=0, leases=0, claims=0)
+        return rq.StoreState(
+            node="n1", other="n2", mode="both", why="", generation=1, revision=1, keys=0, leases=0, claims=0
+        )
 
 
 def test_a_restore_brings_back_what_was_saved_and_leaves_what_programs_hold() -> None:

@@ -46,7 +46,9 @@ def test_who_asks_again_and_again_for_a_claim_does_not_fill_the_store() -> None:
     for number in range(1, 3 * entries.LEASES_MAX, 2):
         for node, lease in (("n1", number), ("n2", number + 1)):
             mine = claims.value(claims.ClaimHolder(node, "boot"))
-            done, _ = table.apply(Transacted(claims.taken("backup", mine, lease), (Lease(lease, 3_600_000, node, "boot"),)))
+            done, _ = table.apply(
+                Transacted(claims.taken("backup", mine, lease), (Lease(lease, 3_600_000, node, "boot"),))
+            )
             assert isinstance(done, TransactionDone)
     assert list(table.leases) == [number]
 
@@ -58,7 +60,10 @@ def test_who_has_taken_an_absent_key_with_a_lease_has_won_it() -> None:
 
     def race(lease: Lease) -> Transacted:
         taken = Transaction((Compare(b"leader", "created", 0),), (Put(b"leader", b"n1", lease.number),))
-        return Transacted(Transaction((Compare(b"leader", "value", b"n1"),), (Put(b"leader", b"n1", lease.number),), (taken,)), (lease,))
+        return Transacted(
+            Transaction((Compare(b"leader", "value", b"n1"),), (Put(b"leader", b"n1", lease.number),), (taken,)),
+            (lease,),
+        )
 
     for lease in (primary, renewed):
         table.apply(race(lease))

@@ -32,10 +32,21 @@ from .alone import Alone
 ANNA, BERT, OUTSIDER = 60_001, 60_002, 60_003
 LIMITS = access.STORE.limits
 EXAMPLES = (
-    requests.AskState(), requests.Read(b"/k"), requests.Do(Transaction(then=(Delete(b"/k"),))), requests.Restore(Refill(1, (), 0, True)),
-    requests.Watch(b"/k"), requests.Unwatch(1), requests.Grant(5_000), requests.Renew(1), requests.Revoke(1), requests.Claims(),
-    requests.Claim("other"), requests.Release("backup"), requests.Part(), requests.Accept("n2"),
-)  # fmt: skip
+    requests.AskState(),
+    requests.Read(b"/k"),
+    requests.Do(Transaction(then=(Delete(b"/k"),))),
+    requests.Restore(Refill(1, (), 0, True)),
+    requests.Watch(b"/k"),
+    requests.Unwatch(1),
+    requests.Grant(5_000),
+    requests.Renew(1),
+    requests.Revoke(1),
+    requests.Claims(),
+    requests.Claim("other"),
+    requests.Release("backup"),
+    requests.Part(),
+    requests.Accept("n2"),
+)
 
 
 class Client:
@@ -50,7 +61,9 @@ class Client:
     async def answer(self) -> Any:
         return requests.decode_answer(await frames.read(self.reader, requests.FRAME_BYTES_MAX)).answer
 
-    async def count_granted(self, make: Callable[[int], Any], before: Callable[[], None] = lambda: None, uid: int | None = None) -> int:
+    async def count_granted(
+        self, make: Callable[[int], Any], before: Callable[[], None] = lambda: None, uid: int | None = None
+    ) -> int:
         """Return how many requests succeed before the first refusal."""
         for count in range(20_000):
             before()
@@ -70,9 +83,13 @@ class Rig:
         self._tasks: list[asyncio.Task[None]] = []
         monkeypatch.setattr(clock, "now", lambda: self.now)
         monkeypatch.setattr(credentials, "peer_of", lambda connection: (1, self._uids[connection.fileno()], 1))
-        monkeypatch.setattr(credentials, "is_in_group", lambda connection, *_: self._uids[connection.fileno()] != OUTSIDER)
+        monkeypatch.setattr(
+            credentials, "is_in_group", lambda connection, *_: self._uids[connection.fileno()] != OUTSIDER
+        )
         self.store = Alone()
-        self.store.programs = StorePrograms(self.store.node, "n2", self.store.happens, lambda request, writer: None, self._role_of)
+        self.store.programs = StorePrograms(
+            self.store.node, "n2", self.store.happens, lambda request, writer: None, self._role_of
+        )
         self.store.open()
 
     async def _role_of(self, uid: int) -> Role | None:
@@ -84,7 +101,9 @@ class Rig:
     async def connect(self, uid: int, *, is_etcd: bool = False) -> Client:
         ours, theirs = socket.socketpair()
         self._uids[theirs.fileno()] = uid
-        self._tasks.append(asyncio.create_task(self.store.programs.serve(*await asyncio.open_connection(sock=theirs), is_etcd=is_etcd)))
+        self._tasks.append(
+            asyncio.create_task(self.store.programs.serve(*await asyncio.open_connection(sock=theirs), is_etcd=is_etcd))
+        )
         self._clients.append(Client(*await asyncio.open_connection(sock=ours)))
         return self._clients[-1]
 
@@ -150,9 +169,15 @@ def test_a_member_who_becomes_restricted_keeps_only_the_claim_of_a_running_comma
 @pytest.mark.parametrize("is_etcd", [False, True])
 @pytest.mark.parametrize(
     ("what", "make"),
-    [(access.LEASES, lambda _: requests.Grant(9_000_000)), (access.WATCHES, lambda _: requests.Watch(b"/none")), (access.CHANGES, put)],
+    [
+        (access.LEASES, lambda _: requests.Grant(9_000_000)),
+        (access.WATCHES, lambda _: requests.Watch(b"/none")),
+        (access.CHANGES, put),
+    ],
 )
-def test_each_user_has_a_share_and_root_has_the_rest(rig: Rig, what: str, make: Callable[[int], Any], is_etcd: bool) -> None:
+def test_each_user_has_a_share_and_root_has_the_rest(
+    rig: Rig, what: str, make: Callable[[int], Any], is_etcd: bool
+) -> None:
     async def test() -> None:
         limit, counts = LIMITS[what], []
         for uid in (ANNA, BERT, 0):
@@ -190,7 +215,13 @@ def test_a_user_who_fills_the_store_leaves_room_for_claims_of_root(rig: Rig) -> 
 
 def test_the_limits_of_root_are_those_of_the_store() -> None:
     whole = (entries.LEASES_MAX, entries.KEYS_MAX, entries.BYTES_MAX, clients.PER_SECOND_MAX, clients.OPEN_MAX)
-    assert tuple(LIMITS[what].root for what in (access.LEASES, access.KEYS, access.BYTES, access.CHANGES, access.OPEN_CHANGES)) == whole
+    assert (
+        tuple(
+            LIMITS[what].root
+            for what in (access.LEASES, access.KEYS, access.BYTES, access.CHANGES, access.OPEN_CHANGES)
+        )
+        == whole
+    )
     assert all(limit.each <= limit.others < limit.root for what, limit in LIMITS.items() if what != access.CONNECTIONS)
 
 
@@ -210,10 +241,20 @@ def test_silent_connections_keep_nobody_else_out(monkeypatch: pytest.MonkeyPatch
 
 def test_many_users_together_take_nothing_from_root() -> None:
     quota: ConnectionQuota[int] = ConnectionQuota(Limit(root=2, each=2, others=3))
-    assert [quota.add(number, uid) for number, uid in enumerate((0, 1, 2, 3, 4, 0, 0))] == [None, None, None, None, 4, None, 6]
+    assert [quota.add(number, uid) for number, uid in enumerate((0, 1, 2, 3, 4, 0, 0))] == [
+        None,
+        None,
+        None,
+        None,
+        4,
+        None,
+        6,
+    ]
 
 
-@pytest.mark.parametrize("crowd", [(ANNA, ANNA, ANNA), (100_001, 100_002, 100_003)], ids=["one user", "subordinate uids"])
+@pytest.mark.parametrize(
+    "crowd", [(ANNA, ANNA, ANNA), (100_001, 100_002, 100_003)], ids=["one user", "subordinate uids"]
+)
 def test_the_gateway_counts_silent_connections_by_user(monkeypatch: pytest.MonkeyPatch, crowd: tuple[int, ...]) -> None:
     uids = iter((0, *crowd, BERT, 0))
     monkeypatch.setattr(entrance, "_LIMIT", Limit(root=2, each=2, others=2))
@@ -235,7 +276,9 @@ def _is_shut(connection: socket.socket) -> bool:
         return False
 
 
-def test_the_last_answer_of_the_manager_holds_while_there_is_none(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_last_answer_of_the_manager_holds_while_there_is_none(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     exit_codes: list[int] = []
 
     async def ask(path: Path, request: protocol.Request) -> protocol.Reply:

@@ -37,7 +37,9 @@ async def next_answer(client: Client) -> requests.Answered:
     return requests.decode_answer(await frames.read(client.reader, requests.FRAME_BYTES_MAX))
 
 
-def test_one_turn_delivers_a_bounded_part_and_every_watch_gets_whole_revisions_in_order(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_one_turn_delivers_a_bounded_part_and_every_watch_gets_whole_revisions_in_order(
+    rig: Rig, monkeypatch: pytest.MonkeyPatch
+) -> None:
     encode, encoded = requests.encode, [0]
 
     def count_events(message: Any) -> bytes:
@@ -52,7 +54,9 @@ def test_one_turn_delivers_a_bounded_part_and_every_watch_gets_whole_revisions_i
         revisions = list[int]()
         while len(revisions) < 3:
             events = (await watcher.answer()).events
-            assert [event.key for event in events] == len(events) // 1_000 * [b"/0/%d" % place for place in range(1_000)]
+            assert [event.key for event in events] == len(events) // 1_000 * [
+                b"/0/%d" % place for place in range(1_000)
+            ]
             revisions += [event.revision for event in events[::1_000]]
         return revisions
 
@@ -87,7 +91,11 @@ def test_answers_and_quiet_watches_do_not_wait_for_the_busy_watches_of_the_gatew
 def test_a_watch_gets_its_events_while_other_users_keep_the_gateway_connection_full_of_answers(rig: Rig) -> None:
     async def test() -> None:
         def read_everything() -> None:
-            gateway.writer.write(frames.frame(requests.encode(requests.StoreQuestion(2, requests.Read(b"/", b"0", is_fresh=False), BERT))))
+            gateway.writer.write(
+                frames.frame(
+                    requests.encode(requests.StoreQuestion(2, requests.Read(b"/", b"0", is_fresh=False), BERT))
+                )
+            )
 
         for number in range(10):
             commit(rig, put(number, size=59_000))
@@ -103,7 +111,9 @@ def test_a_watch_gets_its_events_while_other_users_keep_the_gateway_connection_f
                     break
                 read_everything()
                 await asyncio.sleep(RETRY_SECONDS)
-            assert isinstance(answer, requests.Seen) and [event.row and event.row.value for event in answer.events] == [value]
+            assert isinstance(answer, requests.Seen) and [event.row and event.row.value for event in answer.events] == [
+                value
+            ]
 
     rig.run(test)
 
@@ -119,7 +129,11 @@ def test_a_watch_that_is_not_read_is_cancelled_without_a_gap_and_its_connection_
         received = list[int]()
         while isinstance(answer := await slow.answer(), requests.Seen):
             received += [event.revision for event in answer.events]
-        assert isinstance(answer, requests.WatchEnded) and received == revisions[: len(received)] and answer.oldest > received[-1] + 1
+        assert (
+            isinstance(answer, requests.WatchEnded)
+            and received == revisions[: len(received)]
+            and answer.oldest > received[-1] + 1
+        )
         assert isinstance(await slow.ask(requests.Grant(5_000)), requests.Granted)
         commit(rig, requests.Do(Transaction(then=(Put(b"/leader", b"n1"),))))
         assert [event.key for event in (await quiet.answer()).events] == [b"/leader"]
@@ -133,7 +147,9 @@ def test_the_gateway_cancels_the_watch_with_the_most_unread_events(tmp_path: Pat
 
     async def test() -> None:
         accepted = asyncio.Queue[Client]()
-        async with await asyncio.start_unix_server(lambda *streams: accepted.put_nowait(Client(*streams)), tmp_path / "s"):
+        async with await asyncio.start_unix_server(
+            lambda *streams: accepted.put_nowait(Client(*streams)), tmp_path / "s"
+        ):
             link = StoreLink(tmp_path / "s")
             linked = asyncio.create_task(link.run())
             store = await accepted.get()
@@ -162,7 +178,9 @@ def test_the_gateway_cancels_the_watch_with_the_most_unread_events(tmp_path: Pat
     asyncio.run(asyncio.wait_for(test(), 60))
 
 
-def test_the_gateway_asks_for_leases_on_a_connection_without_transactions(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_gateway_asks_for_leases_on_a_connection_without_transactions(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     ask, links = StoreLink.ask, dict[type, StoreLink]()
 
     async def record_link(link: StoreLink, request: requests.Request, uid: int | None = None) -> requests.Answered:

@@ -147,7 +147,9 @@ class FakeManager:
     def _work(self, request: protocol.Request) -> protocol.Answer:
         serial = request.serial
         match request:
-            case protocol.CibQuery() | protocol.CibChange() if request.xpath is not None and not paths.is_quick(request.xpath):
+            case protocol.CibQuery() | protocol.CibChange() if request.xpath is not None and not paths.is_quick(
+                request.xpath
+            ):
                 return protocol.Reply(serial=serial, rc=64, message="this may take long")
             case protocol.CibQuery():
                 try:

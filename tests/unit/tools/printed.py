@@ -26,21 +26,35 @@ from quorate.tools.shell.main import parse_line
 from quorate.tools.shell.navigator import BUILTIN
 
 SOURCE = Path(__file__).parents[3] / "src" / "quorate"
-OTHERS = {"quorate-arbiter": "quorate.third_party.lock_service.command:main", "quorate-witness": "quorate.third_party.witness.command:main"}
+OTHERS = {
+    "quorate-arbiter": "quorate.third_party.lock_service.command:main",
+    "quorate-witness": "quorate.third_party.witness.command:main",
+}
 PROGRAMS = sorted([*COMMANDS, *OTHERS, "quorate"], key=len, reverse=True)
 _PROGRAM = rf"(?:{'|'.join(PROGRAMS)})(?![\w-])"
 _IN_TICKS = re.compile(rf"`({_PROGRAM}[^`]*)`")
 _LIKELY = re.compile(rf"(?<!import )(?<!from ){_PROGRAM} (?!=)")
 _BARE = re.compile(rf"(?:^\s*|: |\()({_PROGRAM} [^;)\n`]*)")
 SAMPLES = {
-    "OPTION": "two-nodes-without-defence", "ACCEPTED": "accepted", "CONFIRM": "stonith_admin --confirm", "address": "10.0.0.1",
-    "following.engine": "corosync", "engine": "corosync", "parameters": "url=https://w", "command": "",
-}  # fmt: skip
+    "OPTION": "two-nodes-without-defence",
+    "ACCEPTED": "accepted",
+    "CONFIRM": "stonith_admin --confirm",
+    "address": "10.0.0.1",
+    "following.engine": "corosync",
+    "engine": "corosync",
+    "parameters": "url=https://w",
+    "command": "",
+}
 HERE = {
     "command.py": {"name": "hold", "words": "list"},  # of `quorate import` and `quorate lab`
     "advice.py": {"first": "net0 n1=10.0.0.9"},
 }
-PAGES = ("options/__main__.py", "reference/settings.py", "reference/access.py", "arbiters/reference.py")  # they print documents
+PAGES = (
+    "options/__main__.py",
+    "reference/settings.py",
+    "reference/access.py",
+    "arbiters/reference.py",
+)  # they print documents
 SAMPLE = "n1"
 NUMBER = "1"
 _FIELD = re.compile(r"\{(\w*)\}")  # what `format` fills in
@@ -126,9 +140,6 @@ def printed() -> list[Printed]:
     ]
 
 
-# ---- parsing --------------------------------------------------------------------------------------------------------
-
-
 def parse_command(text: str) -> None:
     """Raises when a shell would not give these words to the program, or the program would not take them."""
     text = re.sub(r" [<>] \S+$", "", text)  # the file that it reads or writes
@@ -183,13 +194,12 @@ def _parse_crm(arguments: list[str]) -> None:
         level = levels.level(word)
 
 
-# ---- documents ------------------------------------------------------------------------------------------------------
-
-
 def documented(page: Path) -> Iterator[Printed]:
     """Commands in backticks, and those that begin a line of a code block. What is in brackets shows the forms of a command."""
     for number, block, text in _pieces(page.read_text()):
-        found = [_AFTER.split(match[1])[0] for match in [_TYPED.match(text)] if match] if block else _IN_TICKS.findall(text)
+        found = (
+            [_AFTER.split(match[1])[0] for match in [_TYPED.match(text)] if match] if block else _IN_TICKS.findall(text)
+        )
         yield from (Printed(f"{page.name}:{number}", each) for each in found if "[" not in each)
 
 

@@ -81,11 +81,16 @@ def test_the_configuration_may_come_through_a_pipe_without_a_schema() -> None:
     assert search(out.getvalue(), GALERA)[0] == 0
 
 
-@pytest.mark.parametrize(("task", "role"), [("start", "Starting"), ("promote", "Promoting"), ("demote", "Demoting"), ("stop", "Stopping")])
+@pytest.mark.parametrize(
+    ("task", "role"), [("start", "Starting"), ("promote", "Promoting"), ("demote", "Demoting"), ("stop", "Stopping")]
+)
 def test_the_role_tells_what_is_under_way(manager: FakeManager, task: str, role: str) -> None:
     with_operations(manager, UNDER_WAY.format(task=task))
     document = ask(manager, "crm_mon", "--output-as=xml")
-    assert f'<resource id="db" resource_agent="ocf:heartbeat:galera" role="{role}"' in document and " pending=\"Pro" not in document
+    assert (
+        f'<resource id="db" resource_agent="ocf:heartbeat:galera" role="{role}"' in document
+        and ' pending="Pro' not in document
+    )
 
 
 def test_a_warning_with_a_percent_sign_hides_nothing_from_a_shells_printf(manager: FakeManager) -> None:
@@ -100,17 +105,32 @@ def test_values_are_cut_out_of_the_configuration_line_by_line(manager: FakeManag
     """The cluster agent of RabbitMQ."""
     with_operations(manager, "")
     found = ask(manager, "cibadmin", "-Q", "--xpath", "//node_state[@crmd='online']//nvpair[@name='rmq-cookie']")
-    assert search(found, "grep rmq-cookie | sed -n -e \"s/^.*value=.\\(.*\\)\\\".*$/\\1/p\"") == (0, "a b\nc\n")
+    assert search(found, 'grep rmq-cookie | sed -n -e "s/^.*value=.\\(.*\\)\\".*$/\\1/p"') == (0, "a b\nc\n")
 
 
 def test_the_agent_of_the_dlm_sees_that_fencing_is_under_way(manager: FakeManager) -> None:
     record = protocol.FenceRecord(
-        id="1", target="n2", action="reboot", origin="n1", client="dlm", executor="n1", device="fd", state="pending", reason="", cause="",
-        began_at=1, ended_at=0,
-    )  # fmt: skip
+        id="1",
+        target="n2",
+        action="reboot",
+        origin="n1",
+        client="dlm",
+        executor="n1",
+        device="fd",
+        state="pending",
+        reason="",
+        cause="",
+        began_at=1,
+        ended_at=0,
+    )
     for records, code in (((), 1), ((record,), 0)):
         manager.fences = records
-        assert search(ask(manager, "stonith_admin", "-H", "*", "--output-as", "xml"), "grep -q 'extended-status=\"pending\"'")[0] == code
+        assert (
+            search(
+                ask(manager, "stonith_admin", "-H", "*", "--output-as", "xml"), "grep -q 'extended-status=\"pending\"'"
+            )[0]
+            == code
+        )
 
 
 def test_the_last_word_of_an_operation_under_way(manager: FakeManager) -> None:
@@ -124,10 +144,13 @@ def test_members_and_attributes_as_words(manager: FakeManager) -> None:
     """The agents of Db2, RabbitMQ, OpenStack and MariaDB."""
     ask(manager, "attrd_updater", "-n", "ports", "-U", "net:7,other:8")
     answer = ask(manager, "attrd_updater", "--query", "-n", "ports", "-N", "node1")
-    assert search(answer, "awk -F= '{gsub(\"\\\"\",\"\");print $NF}'")[1] == "net:7,other:8\n"
+    assert search(answer, 'awk -F= \'{gsub("\\"","");print $NF}\'')[1] == "net:7,other:8\n"
     assert search(answer, 'eval $(cat); echo "$name $host $value"')[1] == "ports node1 net:7,other:8\n"
     members = ask(manager, "crm_node", "-l")
-    assert search(members, 'while read id node member; do [ "$member" = member ] && echo $node; done')[1] == "node1\nnode2\n"
+    assert (
+        search(members, 'while read id node member; do [ "$member" = member ] && echo $node; done')[1]
+        == "node1\nnode2\n"
+    )
     assert ask(manager, "crm_node", "-l", "-p").split() == ["node1", "node2"]
 
 

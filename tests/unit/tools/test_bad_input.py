@@ -20,7 +20,9 @@ def two_nodes(resources: str, constraints: str = "", options: str = "", schema: 
     """Both are online, and fencing is off."""
     header = build.VALIDATED | build.QUORATE | {"validate-with": schema}
     options = build.nvpairs("f", {"stonith-enabled": "false"}) + options
-    return build.cib_xml(resources, constraints, options=options, status=build.node_state(1) + build.node_state(2), header=header)
+    return build.cib_xml(
+        resources, constraints, options=options, status=build.node_state(1) + build.node_state(2), header=header
+    )
 
 
 def a_with(name: str, value: str) -> str:
@@ -48,60 +50,138 @@ A, AB, ABC = primitive("a"), primitive("a") + primitive("b"), primitive("a") + p
 SOMEDAY = '<date_expression id="e" operation="gt" start="someday"/>'
 MISTAKES = {
     "not well-formed": ("<cib><configuration>", "error: line 1: not well-formed XML"),
-    "element": (two_nodes(A + '<nonsense id="x"/>'), "error: <nonsense id='x'>, line 1: may not stand in <resources> (remove it"),
-    "schema": (two_nodes(A, schema="pacemaker-99.9"), 'error: <cib>, line 1: validate-with is \'pacemaker-99.9\''),
-    "location of nothing": (two_nodes(A, '<rsc_location id="l" rsc="z" node="n1" score="5"/>'), "<rsc_location id='l'>, line 1: rsc='z'"),
-    "colocation with nothing": (two_nodes(A, together("c", "a", "z")), "<rsc_colocation id='c'>, line 1: with-rsc='z' refers to nothing"),
-    "order after nothing": (two_nodes(A, order(1, "z", "a")), "<rsc_order id='d1'>, line 1: first='z' refers to nothing"),
-    "ticket of nothing": (two_nodes(A, '<rsc_ticket id="t" rsc="z" ticket="T"/>'),
-        "<rsc_ticket id='t'>, line 1: rsc='z' refers to nothing"),
-    "orders in a loop": (two_nodes(ABC, order(1, "a", "b") + order(2, "b", "c") + order(3, "c", "a")),
-                         "warning: order constraints form a loop (d1, d2, d3) between a, b, c"),
-    "colocations in a loop": (two_nodes(AB, together("c1", "a", "b") + together("c2", "b", "a")),
-                              "warning: colocation constraints form a loop (c1, c2) between a, b"),
-    "contradiction": (two_nodes(AB, together("c1", "a", "b") + together("c2", "b", "a", "-INFINITY")),
-                      "error: colocation constraints 'c1' and 'c2' contradict each other"),
-    "unknown policy": (two_nodes(A, options=option("no-quorum-policy", "perhaps")),
-                       "error: cluster option no-quorum-policy='perhaps': must be one of stop"),
-    "no boolean": (two_nodes(A, options=option("symmetric-cluster", "maybe")),
-                   "error: cluster option symmetric-cluster='maybe': must be true or false; using true"),
-    "no time": (two_nodes(A, options=option("cluster-delay", "soon")),
-        "error: cluster option cluster-delay='soon': must be a time such as 30"),
-    "target-role": (two_nodes(a_with("target-role", "Sometimes")), "error: 'Sometimes' is not a value of target-role (resource a)"),
+    "element": (
+        two_nodes(A + '<nonsense id="x"/>'),
+        "error: <nonsense id='x'>, line 1: may not stand in <resources> (remove it",
+    ),
+    "schema": (two_nodes(A, schema="pacemaker-99.9"), "error: <cib>, line 1: validate-with is 'pacemaker-99.9'"),
+    "location of nothing": (
+        two_nodes(A, '<rsc_location id="l" rsc="z" node="n1" score="5"/>'),
+        "<rsc_location id='l'>, line 1: rsc='z'",
+    ),
+    "colocation with nothing": (
+        two_nodes(A, together("c", "a", "z")),
+        "<rsc_colocation id='c'>, line 1: with-rsc='z' refers to nothing",
+    ),
+    "order after nothing": (
+        two_nodes(A, order(1, "z", "a")),
+        "<rsc_order id='d1'>, line 1: first='z' refers to nothing",
+    ),
+    "ticket of nothing": (
+        two_nodes(A, '<rsc_ticket id="t" rsc="z" ticket="T"/>'),
+        "<rsc_ticket id='t'>, line 1: rsc='z' refers to nothing",
+    ),
+    "orders in a loop": (
+        two_nodes(ABC, order(1, "a", "b") + order(2, "b", "c") + order(3, "c", "a")),
+        "warning: order constraints form a loop (d1, d2, d3) between a, b, c",
+    ),
+    "colocations in a loop": (
+        two_nodes(AB, together("c1", "a", "b") + together("c2", "b", "a")),
+        "warning: colocation constraints form a loop (c1, c2) between a, b",
+    ),
+    "contradiction": (
+        two_nodes(AB, together("c1", "a", "b") + together("c2", "b", "a", "-INFINITY")),
+        "error: colocation constraints 'c1' and 'c2' contradict each other",
+    ),
+    "unknown policy": (
+        two_nodes(A, options=option("no-quorum-policy", "perhaps")),
+        "error: cluster option no-quorum-policy='perhaps': must be one of stop",
+    ),
+    "no boolean": (
+        two_nodes(A, options=option("symmetric-cluster", "maybe")),
+        "error: cluster option symmetric-cluster='maybe': must be true or false; using true",
+    ),
+    "no time": (
+        two_nodes(A, options=option("cluster-delay", "soon")),
+        "error: cluster option cluster-delay='soon': must be a time such as 30",
+    ),
+    "target-role": (
+        two_nodes(a_with("target-role", "Sometimes")),
+        "error: 'Sometimes' is not a value of target-role (resource a)",
+    ),
     "requires": (two_nodes(a_with("requires", "magic")), "error: 'magic' is not a value of requires (resource a)"),
-    "multiple-active": (two_nodes(a_with("multiple-active", "dance")),
-        "warning: resource a: multiple-active='dance': must be one of block"),
-    "date": (two_nodes(A, rule("-INFINITY", SOMEDAY)),
-        "error: location constraint 'l', rule 'r': date_expression 'e': 'someday' is not a date"),
-    "hours": (two_nodes(A, rule("-INFINITY", '<date_expression id="e" operation="date_spec"><date_spec id="s" hours="9-late"/>'
-                          '</date_expression>')),
-              "error: location constraint 'l', rule 'r': date_expression 'e': '9-late' is not a range"),
-    "pattern": (two_nodes(A, '<rsc_location id="l" rsc-pattern="a(" node="n1" score="5"/>'),
-                "error: location constraint 'l': 'a(' is not a pattern"),
-    "a number of hours": (two_nodes(A, rule("-INFINITY", '<date_expression id="e" operation="in_range" start="2020-01-01">'
-                                  '<duration id="d" hours="x"/></date_expression>')),
-                          "date_expression 'e': 'x' is not a number of hours"),
-    "interval": (two_nodes(primitive("a", '<operations><op id="o1" name="monitor" interval="often"/></operations>')),
-                 "error: operation monitor of a: interval 'often' is not a duration (such as 30s); it counts as 0"),
-    "timeout": (two_nodes(primitive("a", '<operations><op id="o1" name="start" interval="0" timeout="long"/></operations>')),
-                "error: operation start of a: timeout 'long' is not a duration"),
-    "failure-timeout": (two_nodes(a_with("failure-timeout", "later")), "error: failure-timeout of a: 'later' is not a duration"),
-    "stickiness": (two_nodes(a_with("resource-stickiness", "glue")), "warning: 'glue' is not a value of resource-stickiness (resource a)"),
-    "number of instances": (two_nodes(f'<clone id="c"><meta_attributes id="m"><nvpair id="n" name="clone-max" value="all"/>'
-                                f'</meta_attributes>{A}</clone>'),
-                            "error: 'all' is not a number: clone-max of c counts as 0"),
-    "utilization": (two_nodes(primitive("a", '<utilization id="u"><nvpair id="un" name="memory" value="lots"/></utilization>')),
-                    "error: utilization memory of a: 'lots' is not a whole number"),
+    "multiple-active": (
+        two_nodes(a_with("multiple-active", "dance")),
+        "warning: resource a: multiple-active='dance': must be one of block",
+    ),
+    "date": (
+        two_nodes(A, rule("-INFINITY", SOMEDAY)),
+        "error: location constraint 'l', rule 'r': date_expression 'e': 'someday' is not a date",
+    ),
+    "hours": (
+        two_nodes(
+            A,
+            rule(
+                "-INFINITY",
+                '<date_expression id="e" operation="date_spec"><date_spec id="s" hours="9-late"/></date_expression>',
+            ),
+        ),
+        "error: location constraint 'l', rule 'r': date_expression 'e': '9-late' is not a range",
+    ),
+    "pattern": (
+        two_nodes(A, '<rsc_location id="l" rsc-pattern="a(" node="n1" score="5"/>'),
+        "error: location constraint 'l': 'a(' is not a pattern",
+    ),
+    "a number of hours": (
+        two_nodes(
+            A,
+            rule(
+                "-INFINITY",
+                '<date_expression id="e" operation="in_range" start="2020-01-01">'
+                '<duration id="d" hours="x"/></date_expression>',
+            ),
+        ),
+        "date_expression 'e': 'x' is not a number of hours",
+    ),
+    "interval": (
+        two_nodes(primitive("a", '<operations><op id="o1" name="monitor" interval="often"/></operations>')),
+        "error: operation monitor of a: interval 'often' is not a duration (such as 30s); it counts as 0",
+    ),
+    "timeout": (
+        two_nodes(primitive("a", '<operations><op id="o1" name="start" interval="0" timeout="long"/></operations>')),
+        "error: operation start of a: timeout 'long' is not a duration",
+    ),
+    "failure-timeout": (
+        two_nodes(a_with("failure-timeout", "later")),
+        "error: failure-timeout of a: 'later' is not a duration",
+    ),
+    "stickiness": (
+        two_nodes(a_with("resource-stickiness", "glue")),
+        "warning: 'glue' is not a value of resource-stickiness (resource a)",
+    ),
+    "number of instances": (
+        two_nodes(
+            f'<clone id="c"><meta_attributes id="m"><nvpair id="n" name="clone-max" value="all"/>'
+            f"</meta_attributes>{A}</clone>"
+        ),
+        "error: 'all' is not a number: clone-max of c counts as 0",
+    ),
+    "utilization": (
+        two_nodes(primitive("a", '<utilization id="u"><nvpair id="un" name="memory" value="lots"/></utilization>')),
+        "error: utilization memory of a: 'lots' is not a whole number",
+    ),
     "a number to compare with": (
         two_nodes(A, rule("-INFINITY", '<expression id="e" attribute="x" operation="gt" value="abc" type="integer"/>')),
-                                 "error: expression 'e': 'abc' is no integer"),
-    "a colocation with itself": (two_nodes(A, together("c", "a", "a")),
-                                 "warning: colocation constraint 'c' is between a and itself and means nothing; remove it"),
-    "an order after itself": (two_nodes(A, order(1, "a", "a")),
-                              "warning: order constraint 'd1' is between a and itself and means nothing; remove it"),
-    "operation twice": (two_nodes(primitive("a", '<operations><op id="o1" name="monitor" interval="10s"/>'
-                                      '<op id="o2" name="monitor" interval="10s"/></operations>')),
-                        "error: operation monitor with interval 10000 ms of a is configured twice"),
+        "error: expression 'e': 'abc' is no integer",
+    ),
+    "a colocation with itself": (
+        two_nodes(A, together("c", "a", "a")),
+        "warning: colocation constraint 'c' is between a and itself and means nothing; remove it",
+    ),
+    "an order after itself": (
+        two_nodes(A, order(1, "a", "a")),
+        "warning: order constraint 'd1' is between a and itself and means nothing; remove it",
+    ),
+    "operation twice": (
+        two_nodes(
+            primitive(
+                "a",
+                '<operations><op id="o1" name="monitor" interval="10s"/>'
+                '<op id="o2" name="monitor" interval="10s"/></operations>',
+            )
+        ),
+        "error: operation monitor with interval 10000 ms of a is configured twice",
+    ),
 }
 
 

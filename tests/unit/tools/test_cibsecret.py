@@ -33,7 +33,9 @@ class Nodes:
         self.down: set[str] = set()
         self.seen: list[str | None] = []
 
-    def errand(self, _: Mapping[str, str], work: courier.Work, nodes: tuple[str, ...] | None, **__: object) -> PeerAnswers:
+    def errand(
+        self, _: Mapping[str, str], work: courier.Work, nodes: tuple[str, ...] | None, **__: object
+    ) -> PeerAnswers:
         if "n1" in self.down:
             raise CommandFailed(102, "The cluster is not running on this node")
         answers = {}

@@ -24,13 +24,24 @@ def asked(directory: Path, rc: bytes, *words: str) -> list[tuple[str | None, str
         manager.cib = Cib.parse(CIB.replace(b"</lrm_resource>", MONITOR % {b"rc": rc}))
         call, _, err = captured("crm_resource", *words, environ={"QUORATE_RUN": manager.directory})
         assert cli.execute(call) == 0, err.getvalue()
-        return [(each.resource, each.node, each.failures_only) for each in manager.asked if isinstance(each, protocol.ClearHistory)]
+        return [
+            (each.resource, each.node, each.failures_only)
+            for each in manager.asked
+            if isinstance(each, protocol.ClearHistory)
+        ]
 
 
-@pytest.mark.parametrize(("words", "whole"), [
-    (("-C", "-r", "web"), True), (("-C",), True), (("-C", "-N", "node1"), True), (("-C", "-r", "web", "-N", "node2"), False),
-    (("-C", "-r", "web", "-n", "monitor", "-I", "10s"), True), (("-C", "-r", "web", "-n", "start"), False),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("words", "whole"),
+    [
+        (("-C", "-r", "web"), True),
+        (("-C",), True),
+        (("-C", "-N", "node1"), True),
+        (("-C", "-r", "web", "-N", "node2"), False),
+        (("-C", "-r", "web", "-n", "monitor", "-I", "10s"), True),
+        (("-C", "-r", "web", "-n", "start"), False),
+    ],
+)
 def test_where_a_monitor_goes_on_failing_all_is_forgotten(tmp_path: Path, words: tuple[str, ...], whole: bool) -> None:
     found = asked(tmp_path, b"7", *words)
     assert (("web", "node1", False) in found) == whole

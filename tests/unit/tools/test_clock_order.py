@@ -37,8 +37,12 @@ def values(nodes: Nodes) -> list[str | None]:
     return [secret.value for store in nodes.stores.values() for secret in store.all()]
 
 
-@pytest.mark.parametrize(("words", "value"), [(("set", "f", "passwd", "new"), "new"), (("delete", "f", "passwd"), None)])
-def test_a_change_follows_a_version_that_only_another_node_has(nodes: Nodes, words: tuple[str, ...], value: str | None) -> None:
+@pytest.mark.parametrize(
+    ("words", "value"), [(("set", "f", "passwd", "new"), "new"), (("delete", "f", "passwd"), None)]
+)
+def test_a_change_follows_a_version_that_only_another_node_has(
+    nodes: Nodes, words: tuple[str, ...], value: str | None
+) -> None:
     nodes.stores["n2"].keep([OLD])
     assert nodes.run(*words)[0] == 0
     assert values(nodes) == [value] * 3

@@ -39,50 +39,72 @@ def styled(line: str, rules: object = _COLOUR_RULES) -> tuple[str, str] | None:
     return (found[2], found[1]) if found else None
 
 
-@pytest.mark.parametrize(("line", "painted", "style"), [
-    ("!! FENCING IS SWITCHED OFF", "!! FENCING IS SWITCHED OFF", ALARM),
-    ("Node List:", "Node List:", BOLD),
-    ("Failed Resource Actions:", "Failed Resource Actions:", ALARM),
-    ("  * Current DC: n1 (version 3) - partition WITHOUT quorum", "WITHOUT quorum", ALARM),
-    ("  * Online: [ n1 n2 ]", "Online: [ n1 n2 ]", GREEN),
-    ("  * OFFLINE: [ n3 ]", "OFFLINE: [ n3 ]", RED),
-    ("  * Node n2 (2): UNCLEAN (offline)", "UNCLEAN (offline)", RED),
-    ("  * Node n2: standby", "standby", YELLOW),
-    ("  * Node n2: online:", "online", GREEN),
-    ("    * vip\t(ocf:heartbeat:IPaddr2):\t Started n1", "Started n1", GREEN),
-    ("    * vip\t(ocf:heartbeat:IPaddr2):\t Started n1 (unmanaged)", "Started n1 (unmanaged)", YELLOW),
-    ("  * FAILED\t(ocf:heartbeat:IPaddr2):\t Started n1", "Started n1", GREEN),
-    ("  * vip\t(ocf:heartbeat:IPaddr2):\t FAILED n1", "FAILED n1", RED),
-    ("  * vip\t(ocf:heartbeat:IPaddr2):\t Stopped", "Stopped", RED),
-    ("  * vip\t(ocf:heartbeat:IPaddr2):\t Stopped (disabled)", "Stopped (disabled)", YELLOW),
-    ("  * vip\t(ocf:heartbeat:IPaddr2):\t Starting n1", "Starting n1", YELLOW),
-    ("    * Promoted: [ n1 ]", "Promoted: [ n1 ]", GREEN),
-    ("    * Stopped (disabled): [ n1 n2 ]", "Stopped (disabled): [ n1 n2 ]", YELLOW),
-    ("    * Stopped: [ n2 ]", "Stopped: [ n2 ]", RED),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("line", "painted", "style"),
+    [
+        ("!! FENCING IS SWITCHED OFF", "!! FENCING IS SWITCHED OFF", ALARM),
+        ("Node List:", "Node List:", BOLD),
+        ("Failed Resource Actions:", "Failed Resource Actions:", ALARM),
+        ("  * Current DC: n1 (version 3) - partition WITHOUT quorum", "WITHOUT quorum", ALARM),
+        ("  * Online: [ n1 n2 ]", "Online: [ n1 n2 ]", GREEN),
+        ("  * OFFLINE: [ n3 ]", "OFFLINE: [ n3 ]", RED),
+        ("  * Node n2 (2): UNCLEAN (offline)", "UNCLEAN (offline)", RED),
+        ("  * Node n2: standby", "standby", YELLOW),
+        ("  * Node n2: online:", "online", GREEN),
+        ("    * vip\t(ocf:heartbeat:IPaddr2):\t Started n1", "Started n1", GREEN),
+        ("    * vip\t(ocf:heartbeat:IPaddr2):\t Started n1 (unmanaged)", "Started n1 (unmanaged)", YELLOW),
+        ("  * FAILED\t(ocf:heartbeat:IPaddr2):\t Started n1", "Started n1", GREEN),
+        ("  * vip\t(ocf:heartbeat:IPaddr2):\t FAILED n1", "FAILED n1", RED),
+        ("  * vip\t(ocf:heartbeat:IPaddr2):\t Stopped", "Stopped", RED),
+        ("  * vip\t(ocf:heartbeat:IPaddr2):\t Stopped (disabled)", "Stopped (disabled)", YELLOW),
+        ("  * vip\t(ocf:heartbeat:IPaddr2):\t Starting n1", "Starting n1", YELLOW),
+        ("    * Promoted: [ n1 ]", "Promoted: [ n1 ]", GREEN),
+        ("    * Stopped (disabled): [ n1 n2 ]", "Stopped (disabled): [ n1 n2 ]", YELLOW),
+        ("    * Stopped: [ n2 ]", "Stopped: [ n2 ]", RED),
+    ],
+)
 def test_a_colour_repeats_what_the_line_says(line: str, painted: str, style: str) -> None:
     assert styled(line) == (painted, style)
 
 
-@pytest.mark.parametrize("line", ["", "  * 2 nodes configured", "  * Resource Group: web:", "  * Last updated: Fri Jan 15 07:50:00 2027"])
+@pytest.mark.parametrize(
+    "line", ["", "  * 2 nodes configured", "  * Resource Group: web:", "  * Last updated: Fri Jan 15 07:50:00 2027"]
+)
 def test_other_lines_stay_plain(line: str) -> None:
     assert styled(line) is None
 
 
 def test_status_links_and_doctor_have_colours_of_their_own() -> None:
-    reply = protocol.StatusReply(serial=1, cluster="c", node="n1", quorate=False, votes=1, expected_votes=3, links=(
-        protocol.LinkState(peer="n2", link="lan", kind="udp", address="192.0.2.2", up=False),))  # fmt: skip
+    reply = protocol.StatusReply(
+        serial=1,
+        cluster="c",
+        node="n1",
+        quorate=False,
+        votes=1,
+        expected_votes=3,
+        links=(protocol.LinkState(peer="n2", link="lan", kind="udp", address="192.0.2.2", up=False),),
+    )
     painted = dict(filter(None, (styled(line, overview.COLOURS) for line in overview.describe(reply).splitlines())))
     assert painted == {"NO, 1 of 3 votes": ALARM, "none": ALARM, "0 of 1 up": RED}
     assert styled(overview.describe_links(reply.links).splitlines()[1], overview.COLOURS) == ("DOWN", ALARM)
     assert styled("UNSAFE  no-fencing  [quorate.toml]", DOCTOR) == ("UNSAFE", ALARM)
-    assert styled("    crm configure primitive f stonith:fence_x", DOCTOR) == ("crm configure primitive f stonith:fence_x", BOLD)
+    assert styled("    crm configure primitive f stonith:fence_x", DOCTOR) == (
+        "crm configure primitive f stonith:fence_x",
+        BOLD,
+    )
 
 
-@pytest.mark.parametrize(("environ", "at_terminal", "coloured"), [
-    ({"TERM": "xterm"}, True, True), ({"TERM": "xterm"}, False, False), ({"TERM": "xterm", "NO_COLOR": "1"}, True, False),
-    ({"TERM": "xterm", "NO_COLOR": ""}, True, True), ({"TERM": "dumb"}, True, False), ({}, True, False),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("environ", "at_terminal", "coloured"),
+    [
+        ({"TERM": "xterm"}, True, True),
+        ({"TERM": "xterm"}, False, False),
+        ({"TERM": "xterm", "NO_COLOR": "1"}, True, False),
+        ({"TERM": "xterm", "NO_COLOR": ""}, True, True),
+        ({"TERM": "dumb"}, True, False),
+        ({}, True, False),
+    ],
+)
 @pytest.mark.parametrize("command", [("crm_mon", "-1"), ("crm", "status")])
 def test_only_a_terminal_gets_colours(
     command: tuple[str, ...], environ: dict[str, str], at_terminal: bool, coloured: bool, tmp_path: Path
@@ -94,12 +116,21 @@ def test_only_a_terminal_gets_colours(
     assert ("\033" in out.getvalue()) is coloured
 
 
-@pytest.mark.parametrize("words", [
-    ("-1", "--output-as=xml"), ("--output-as=json",), ("-s",), ("--output-as=html", "-1"), ("-1", "--output-to=f"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "words",
+    [
+        ("-1", "--output-as=xml"),
+        ("--output-as=json",),
+        ("-s",),
+        ("--output-as=html", "-1"),
+        ("-1", "--output-to=f"),
+    ],
+)
 def test_what_programs_read_has_no_colours(words: tuple[str, ...], tmp_path: Path) -> None:
     with FakeManager(str(tmp_path)):
-        call, out, _ = captured("crm_mon", *words, environ={"QUORATE_RUN": str(tmp_path), "TERM": "xterm"}, cwd=str(tmp_path))
+        call, out, _ = captured(
+            "crm_mon", *words, environ={"QUORATE_RUN": str(tmp_path), "TERM": "xterm"}, cwd=str(tmp_path)
+        )
         call.out_is_tty = True
         assert cli.execute(call) == 0
     file = tmp_path / "f"
@@ -111,9 +142,6 @@ def test_crm_can_be_told_to_be_plain(tmp_path: Path) -> None:
         call, out, _ = captured("crm", "-D", "plain", "status", environ={"QUORATE_RUN": str(tmp_path), "TERM": "xterm"})
         call.out_is_tty = True
         assert cli.execute(call) == 0 and "Node List" in out.getvalue() and "\033" not in out.getvalue()
-
-
-# ---- keys ----------------------------------------------------------------------------------------------------------------
 
 
 def test_each_key_switches_its_part_and_back() -> None:
@@ -176,9 +204,12 @@ class Terminal:
 def crm_mon_at_terminal(directory: Path, *words: str) -> Iterator[tuple[Terminal, subprocess.Popen[bytes]]]:
     master, slave = os.openpty()
     process = subprocess.Popen(
-        ["setsid", "--ctty", sys.executable, "-m", "quorate.tools.cli", "crm_mon", *words], stdin=slave, stdout=slave, stderr=slave,
+        ["setsid", "--ctty", sys.executable, "-m", "quorate.tools.cli", "crm_mon", *words],
+        stdin=slave,
+        stdout=slave,
+        stderr=slave,
         env={**os.environ, "QUORATE_RUN": str(directory), "TERM": "xterm", "COLUMNS": "120", "LINES": "60"},
-    )  # fmt: skip
+    )
     os.close(slave)
     terminal = Terminal(master)
     try:

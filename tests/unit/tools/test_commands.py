@@ -59,9 +59,6 @@ def shell(tmp_path: Path) -> Shell:
     return Shell(tmp_path / "cib.xml")
 
 
-# ---- cibadmin --------------------------------------------------------------------------------------------------------
-
-
 def test_cibadmin_creates_modifies_and_deletes(shell: Shell) -> None:
     new = '<primitive id="n1" class="ocf" provider="pacemaker" type="Dummy"/>'
     shell.ok("cibadmin", "-C", "-o", "resources", "-X", new)
@@ -87,7 +84,9 @@ def test_a_patch_without_versions_is_for_a_configuration_that_others_have_change
     """`pcs cluster cib-push FILE diff-against=FILE`."""
     original = shell.ok("cibadmin", "-Q")
     (shell.path.parent / "a.xml").write_text(original)
-    changed = original.replace('type="Stateful"', 'type="Stateful" description="new"').replace("<cib ", '<cib cib-last-written="later" ')
+    changed = original.replace('type="Stateful"', 'type="Stateful" description="new"').replace(
+        "<cib ", '<cib cib-last-written="later" '
+    )
     (shell.path.parent / "b.xml").write_text(changed)
     difference = shell.run("crm_diff", "--original", "a.xml", "--new", "b.xml", "--no-version")[1]
     assert "change-result" in difference  # with the versions of a.xml
@@ -121,9 +120,6 @@ def test_cibadmin_shows_the_paths_of_matches(shell: Shell) -> None:
     assert shell.ok("cibadmin", "-Q", "--xpath", "//primitive[@id='r4']", "--node-path") == (
         "/cib/configuration/resources/clone[@id='cl']/primitive[@id='r4']\n"
     )
-
-
-# ---- attributes ------------------------------------------------------------------------------------------------------
 
 
 def test_options_and_node_attributes(shell: Shell) -> None:
@@ -173,8 +169,9 @@ def test_node_attributes_by_pattern(shell: Shell) -> None:
     shell.ok("crm_attribute", "-N", "node1", "-n", "rack", "-v", "value+=5", "--score")
     assert shell.ok("crm_attribute", "-N", "node1", "-P", "r", "-G", "-q").split() == ["7", "2", "1"]
     assert shell.ok("crm_attribute", "-N", "node1", "-P", "ra", "-D").splitlines() == [
-        "Deleted nodes attribute: id=nodes-1-rack name=rack", "Deleted nodes attribute: id=nodes-1-rank name=rank"
-    ]  # fmt: skip
+        "Deleted nodes attribute: id=nodes-1-rack name=rack",
+        "Deleted nodes attribute: id=nodes-1-rank name=rank",
+    ]
     assert shell.run("crm_attribute", "-P", ".", "-v", "2")[0] == 64  # not all cluster options at once
 
 
@@ -183,9 +180,6 @@ def test_crm_standby_sets_shows_and_deletes(shell: Shell) -> None:
     shell.ok("crm_standby", "-v", "on", "-N", "node1")
     assert shell.ok("crm_standby", "-G", "-N", "node1") == "scope=nodes  name=standby value=on\n"
     assert "Deleted nodes attribute" in shell.ok("crm_standby", "-D", "-N", "node1")
-
-
-# ---- resources -------------------------------------------------------------------------------------------------------
 
 
 def test_crm_resource_sets_shows_and_deletes_parameters(shell: Shell) -> None:
@@ -290,9 +284,6 @@ def test_a_damaged_file_can_be_read_but_not_changed(shell: Shell) -> None:
     assert shell.text == before
 
 
-# ---- status ----------------------------------------------------------------------------------------------------------
-
-
 def test_crm_mon_lists_nodes_and_resources_as_text(shell: Shell) -> None:
     out = shell.ok("crm_mon", "-1", "-r")
     assert "Node List:\n  * Online: [ node1 node2 ]\n" in out
@@ -347,22 +338,30 @@ def test_a_ticket_takes_all_orders_of_one_call(shell: Shell) -> None:
         assert found is not None
         return {str(name): str(value) for name, value in found.attrib.items() if name != "last-granted"}
 
-    shell.ok("crm_ticket", "-t", "T", "-g", "--force", "-S", "owner", "-v1", "-S", "expires", "-v2", "-S", "term", "-v3")
+    shell.ok(
+        "crm_ticket", "-t", "T", "-g", "--force", "-S", "owner", "-v1", "-S", "expires", "-v2", "-S", "term", "-v3"
+    )
     assert state() == {"id": "T", "granted": "true", "owner": "1", "expires": "2", "term": "3"}
     shell.ok("crm_ticket", "-t", "T", "-r", "--force", "-v0", "-S", "owner", "-D", "expires", "-s", "-S", "term", "-v4")
     assert state() == {"id": "T", "granted": "false", "owner": "0", "standby": "true", "term": "4"}
     for line, code in (
-        (("-g", "-S", "owner", "-v1"), 4), (("-S", "owner", "-v1", "-S", "granted", "-v", "true"), 4), (("-D", "x", "-D", "granted"), 4),
-        (("-S", "owner", "-S", "term", "-v1"), 64), (("-v1", "-S", "owner", "-v2"), 64), (("-r", "--force", "-C"), 64),
+        (("-g", "-S", "owner", "-v1"), 4),
+        (("-S", "owner", "-v1", "-S", "granted", "-v", "true"), 4),
+        (("-D", "x", "-D", "granted"), 4),
+        (("-S", "owner", "-S", "term", "-v1"), 64),
+        (("-v1", "-S", "owner", "-v2"), 64),
+        (("-r", "--force", "-C"), 64),
         (("-G", "owner", "-S", "owner", "-v2"), 64),
-    ):  # fmt: skip
+    ):
         assert shell.run("crm_ticket", "-t", "T", *line)[0] == code, line
     assert state()["owner"] == "0", "who is refused changes nothing"
 
 
 @pytest.mark.parametrize(("date", "code"), [("2023-11-09", 111), ("2023-11-12", 0), ("2023-11-14", 110)])
 def test_a_rule_with_a_duration_begins_and_ends(shell: Shell, date: str, code: int) -> None:
-    rule = '<date_expression id="e" operation="in_range" start="2023-11-10"><duration id="d" days="3"/></date_expression>'
+    rule = (
+        '<date_expression id="e" operation="in_range" start="2023-11-10"><duration id="d" days="3"/></date_expression>'
+    )
     xml = f'<cib><configuration><rule id="r" score="1">{rule}</rule></configuration></cib>'
     assert shell.run("crm_rule", "--check", "--rule=r", "--date", date, "--xml-text", xml)[0] == code
 
@@ -383,7 +382,12 @@ def test_crm_shadow_exits_with_the_code_of_each_step(shell: Shell, tmp_path: Pat
         assert cli.execute(call) == code, err.getvalue()
 
 
-OWN_MANNERS = ("crm", "corosync-cfgtool", "corosync-cmapctl", "corosync-quorumtool")  # options as crmsh and Corosync have them
+OWN_MANNERS = (
+    "crm",
+    "corosync-cfgtool",
+    "corosync-cmapctl",
+    "corosync-quorumtool",
+)  # options as crmsh and Corosync have them
 
 
 @pytest.mark.parametrize("name", sorted(name for name in COMMANDS if name not in OWN_MANNERS))

@@ -46,7 +46,9 @@ def test_the_last_rule_that_is_not_in_effect_gives_the_exit_code() -> None:
     assert run("crm_rule", "-c", "-r", "over", "-r", "later")[0] == 111
 
 
-@pytest.mark.parametrize(("rule", "code", "why"), [("none", 105, "Rule not found"), ("no-date", 3, "Rule does not have a date expression")])
+@pytest.mark.parametrize(
+    ("rule", "code", "why"), [("none", 105, "Rule not found"), ("no-date", 3, "Rule does not have a date expression")]
+)
 def test_the_document_says_why_nothing_is_known_of_a_rule(rule: str, code: int, why: str) -> None:
     found, root = document("crm_rule", "-c", "-r", rule)
     assert found == code
@@ -55,7 +57,9 @@ def test_the_document_says_why_nothing_is_known_of_a_rule(rule: str, code: int, 
 
 
 @pytest.mark.parametrize(("given", "told"), [("oops", "string: oops"), ("-", "from STDIN")])
-def test_the_document_has_the_known_sentence_and_the_place_of_the_mistake_stands_beside_it(given: str, told: str) -> None:
+def test_the_document_has_the_known_sentence_and_the_place_of_the_mistake_stands_beside_it(
+    given: str, told: str
+) -> None:
     code, out, err = run("crm_rule", "-c", "-r", "over", "-X", given, "--output-as=xml", cib="oops")
     assert (code, errors(etree.fromstring(out))) == (65, [f"crm_rule: Couldn't parse input {told}"])
     assert "line 1: not well-formed XML" in err
@@ -68,8 +72,11 @@ def test_a_ticket_has_its_attributes_in_the_document() -> None:
 
 
 def test_the_document_of_crm_verify_lists_each_error() -> None:
-    broken = CIB % '<clone id="c"><meta_attributes id="m1"><nvpair id="m2" name="promotable" value="true"/></meta_attributes>\
+    broken = (
+        CIB
+        % '<clone id="c"><meta_attributes id="m1"><nvpair id="m2" name="promotable" value="true"/></meta_attributes>\
 <primitive id="p" class="systemd" type="cron"/></clone>'
+    )
     call = ("crm_verify", "--xml-pipe")
     code, root = document(*call, cib=broken)
     assert code == 78
@@ -87,7 +94,9 @@ CONSTRAINTS = '<constraints><rsc_location id="q" rsc="p" node="n1" score="1"/></
 def test_a_text_counts_before_standard_input(tmp_path: Path, words: tuple[str, ...]) -> None:
     file = tmp_path / "cib.xml"
     file.write_text(CIB % '<primitive id="p" class="ocf" provider="heartbeat" type="Dummy"/>')
-    call, _, err = captured("cibadmin", "-R", "-o", "constraints", *words, environ={"CIB_file": str(file)}, stdin=CONSTRAINTS.encode())
+    call, _, err = captured(
+        "cibadmin", "-R", "-o", "constraints", *words, environ={"CIB_file": str(file)}, stdin=CONSTRAINTS.encode()
+    )
     assert (cli.execute(call), err.getvalue()) == (0, "")
     assert "rsc_location" not in file.read_text()
 

@@ -27,9 +27,16 @@ def run(path: Path, *words: str) -> tuple[int, str, str]:
 
 @pytest.mark.parametrize(
     "words",
-    [("cibadmin", "-Q"), ("crm_mon", "-1"), ("crm_resource", "--locate", "-r", "web"), ("crm", "configure", "show"),
-     ("crm", "resource", "status"), ("crm_simulate", "-x", "pe-input-7.bz2"), ("crm_attribute", "-n", "x", "-G", "-d", "1")],
-)  # fmt: skip
+    [
+        ("cibadmin", "-Q"),
+        ("crm_mon", "-1"),
+        ("crm_resource", "--locate", "-r", "web"),
+        ("crm", "configure", "show"),
+        ("crm", "resource", "status"),
+        ("crm_simulate", "-x", "pe-input-7.bz2"),
+        ("crm_attribute", "-n", "x", "-G", "-d", "1"),
+    ],
+)
 @pytest.mark.parametrize("name", ["pe-input-7.bz2", "saved.xml"])
 def test_a_compressed_scheduler_input_is_read(saved: Path, words: tuple[str, ...], name: str) -> None:
     path = saved.rename(saved.with_name(name))

@@ -186,9 +186,19 @@ def test_a_real_command_that_watches_takes_the_callers_place(node: Node) -> None
     )
     environ = {**os.environ, "QUORATE_CONFIG": str(node.file)}
     done = subprocess.run(
-        [sys.executable, "-c", program, str(real)], env=environ, capture_output=True, text=True, timeout=PATIENCE_SECONDS
+        [sys.executable, "-c", program, str(real)],
+        env=environ,
+        capture_output=True,
+        text=True,
+        timeout=PATIENCE_SECONDS,
     )
     assert (done.returncode, done.stdout) == (2, "real -m\n"), done.stderr
-    for name, args in (("corosync-quorumtool", ["-m"]), ("corosync-cmapctl", ["-t", "totem."]), ("corosync-cmapctl", ["-bT", "x"])):
+    for name, args in (
+        ("corosync-quorumtool", ["-m"]),
+        ("corosync-cmapctl", ["-t", "totem."]),
+        ("corosync-cmapctl", ["-bT", "x"]),
+    ):
         assert cli.is_local(name, args, False)
-    assert not cli.is_local("corosync-quorumtool", ["-s"], False) and not cli.is_local("corosync-cmapctl", ["-m", "stats"], False)
+    assert not cli.is_local("corosync-quorumtool", ["-s"], False) and not cli.is_local(
+        "corosync-cmapctl", ["-m", "stats"], False
+    )

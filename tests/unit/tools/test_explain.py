@@ -21,21 +21,34 @@ STATE = 'in_ccm="true" crmd="online" join="member" expected="member"'
 
 
 def scenario(
-    resources: str, constraints: str = "", *, nodes: int = 2, options: str = "", status: dict[int, str] | None = None,
-    quorum: int = 1, configured: dict[int, str] | None = None, offline: tuple[int, ...] = (),
+    resources: str,
+    constraints: str = "",
+    *,
+    nodes: int = 2,
+    options: str = "",
+    status: dict[int, str] | None = None,
+    quorum: int = 1,
+    configured: dict[int, str] | None = None,
+    offline: tuple[int, ...] = (),
 ) -> etree._Element:
     """A cluster that is up, without fencing. `status` and `configured`: by node, what its `node_state` and its `node` contain."""
     numbers = range(1, nodes + 1)
-    states = "".join(build.node_state(n, (status or {}).get(n, ""), build.OFFLINE if n in offline else build.ONLINE) for n in numbers)
+    states = "".join(
+        build.node_state(n, (status or {}).get(n, ""), build.OFFLINE if n in offline else build.ONLINE) for n in numbers
+    )
     members = "".join(f'<node id="{n}" uname="n{n}">{(configured or {}).get(n, "")}</node>' for n in numbers)
     options = build.nvpairs("f", {"fencing-enabled": "false"}) + options
     header = build.QUORATE | {"have-quorum": quorum}
-    return etree.fromstring(build.cib_xml(resources, constraints, options=options, nodes=members, status=states, header=header))
+    return etree.fromstring(
+        build.cib_xml(resources, constraints, options=options, nodes=members, status=states, header=header)
+    )
 
 
 def attributes(node: int, **pairs: str) -> str:
-    inside = "".join(f'<nvpair id="a{node}-{name}" name="{name.replace("__", "#").replace("_", "-")}" value="{value}"/>'
-                     for name, value in pairs.items())
+    inside = "".join(
+        f'<nvpair id="a{node}-{name}" name="{name.replace("__", "#").replace("_", "-")}" value="{value}"/>'
+        for name, value in pairs.items()
+    )
     return f'<transient_attributes id="{node}"><instance_attributes id="t{node}">{inside}</instance_attributes></transient_attributes>'
 
 
@@ -58,8 +71,10 @@ def view_of(view: causes.Explanation, node: str) -> causes.NodeView:
 
 
 def test_a_ban_is_named_and_its_end_was_tried() -> None:
-    root = scenario(primitive("a") + primitive("b"),
-               '<rsc_location id="never" rsc="a" node="n1" score="-INFINITY"/><rsc_location id="like" rsc="a" node="n1" score="5"/>')
+    root = scenario(
+        primitive("a") + primitive("b"),
+        '<rsc_location id="never" rsc="a" node="n1" score="-INFINITY"/><rsc_location id="like" rsc="a" node="n1" score="5"/>',
+    )
     view, moves = asked(root, "a")
     assert view.node == "n2"
     assert view_of(view, "n1").verdict == "forbidden"
@@ -68,18 +83,26 @@ def test_a_ban_is_named_and_its_end_was_tried() -> None:
 
 
 def test_a_colocation_counts_by_what_it_changed() -> None:
-    root = scenario(primitive("a") + primitive("b"),
-               '<rsc_location id="here" rsc="b" node="n2" score="INFINITY"/>'
-               '<rsc_colocation id="with" rsc="a" with-rsc="b" score="INFINITY"/>')
+    root = scenario(
+        primitive("a") + primitive("b"),
+        '<rsc_location id="here" rsc="b" node="n2" score="INFINITY"/>'
+        '<rsc_colocation id="with" rsc="a" with-rsc="b" score="INFINITY"/>',
+    )
     view, moves = asked(root, "a")
     assert view.node == "n2"
-    assert causes.Because(kind="colocation", subject="with", resource="b", node="n1", score=-1_000_000) in view_of(view, "n1").because
+    assert (
+        causes.Because(kind="colocation", subject="with", resource="b", node="n1", score=-1_000_000)
+        in view_of(view, "n1").because
+    )
     assert ("with", ("n1",)) in [(m.subject, m.places) for m in moves]
 
 
 def test_failures_and_their_clean_up() -> None:
-    root = scenario(primitive("a", meta("a", migration_threshold="1")), '<rsc_location id="like" rsc="a" node="n1" score="5"/>',
-               status={1: attributes(1, fail_count_a__monitor_10000="3", last_failure_a__monitor_10000=str(NOW - 9))})
+    root = scenario(
+        primitive("a", meta("a", migration_threshold="1")),
+        '<rsc_location id="like" rsc="a" node="n1" score="5"/>',
+        status={1: attributes(1, fail_count_a__monitor_10000="3", last_failure_a__monitor_10000=str(NOW - 9))},
+    )
     view, moves = asked(root, "a")
     found = next(one for one in view_of(view, "n1").because if one.kind == "fail-count")
     assert (found.subject, found.detail) == ("fail-count-a", "3 of migration-threshold 1")
@@ -99,17 +122,25 @@ def test_a_failure_is_told_also_where_nothing_follows_from_it() -> None:
 
 def test_a_reached_limit_says_what_the_last_failure_was() -> None:
     failed = history("a", 1, rc=1, reason="no such address") + attributes(
-        1, fail_count_a__start_0="INFINITY", last_failure_a__start_0=str(NOW - 60))
+        1, fail_count_a__start_0="INFINITY", last_failure_a__start_0=str(NOW - 60)
+    )
     view, _ = asked(scenario(primitive("a"), status={1: failed}), "a")
     said = [text.sentence(one) for one in view_of(view, "n1").because]
-    assert said == ["fail-count-a has reached the limit: INFINITY of migration-threshold INFINITY",
-                    "a_start_0 failed on n1: rc=1 no such address"]
+    assert said == [
+        "fail-count-a has reached the limit: INFINITY of migration-threshold INFINITY",
+        "a_start_0 failed on n1: rc=1 no such address",
+    ]
 
 
 def test_stickiness_preference_and_standby_are_named_as_reasons() -> None:
     standby = '<instance_attributes id="i"><nvpair id="s" name="standby" value="on"/></instance_attributes>'
-    root = scenario(primitive("a", meta("a", resource_stickiness="50")), '<rsc_location id="like" rsc="a" node="n2" score="20"/>',
-               status={1: history("a", 1)}, nodes=3, configured={3: standby})
+    root = scenario(
+        primitive("a", meta("a", resource_stickiness="50")),
+        '<rsc_location id="like" rsc="a" node="n2" score="20"/>',
+        status={1: history("a", 1)},
+        nodes=3,
+        configured={3: standby},
+    )
     view, moves = asked(root, "a")
     assert view.running_on == ["n1"] and view.node == "n1"
     assert [one.kind for one in view_of(view, "n1").because] == ["stickiness"]
@@ -120,15 +151,28 @@ def test_stickiness_preference_and_standby_are_named_as_reasons() -> None:
     assert ("standby", "standby", ("n2",)) in told
 
 
-@pytest.mark.parametrize(("root", "kind", "subject"), [
-    (scenario(primitive("a", meta("a", target_role="Stopped"))), "target-role", "target-role"),
-    (scenario(primitive("a"), options='<nvpair id="x" name="stop-all-resources" value="true"/>'), "option", "stop-all-resources"),
-    (scenario(primitive("a"), '<rsc_ticket id="t" rsc="a" ticket="T" loss-policy="stop"/>'), "ticket", "t"),
-    (scenario(primitive("a"), quorum=0), "quorum", "no-quorum-policy"),
-    (scenario(primitive("a"), offline=(1, 2)), "no-node", None),
-    (scenario(primitive("b", meta("b", target_role="Stopped")) + primitive("a"), '<rsc_order id="o" first="b" then="a"/>'),
-     "ordering", "o"),
-])
+@pytest.mark.parametrize(
+    ("root", "kind", "subject"),
+    [
+        (scenario(primitive("a", meta("a", target_role="Stopped"))), "target-role", "target-role"),
+        (
+            scenario(primitive("a"), options='<nvpair id="x" name="stop-all-resources" value="true"/>'),
+            "option",
+            "stop-all-resources",
+        ),
+        (scenario(primitive("a"), '<rsc_ticket id="t" rsc="a" ticket="T" loss-policy="stop"/>'), "ticket", "t"),
+        (scenario(primitive("a"), quorum=0), "quorum", "no-quorum-policy"),
+        (scenario(primitive("a"), offline=(1, 2)), "no-node", None),
+        (
+            scenario(
+                primitive("b", meta("b", target_role="Stopped")) + primitive("a"),
+                '<rsc_order id="o" first="b" then="a"/>',
+            ),
+            "ordering",
+            "o",
+        ),
+    ],
+)
 def test_why_it_does_not_run(root: etree._Element, kind: str, subject: str | None) -> None:
     view, _ = asked(root, "a")
     assert (kind, subject) in [(one.kind, one.subject) for one in view.not_running]
@@ -137,14 +181,23 @@ def test_why_it_does_not_run(root: etree._Element, kind: str, subject: str | Non
 STOPPED = meta("a", target_role="Stopped")
 
 
-@pytest.mark.parametrize("constraint", [
-    '<rsc_order id="o" first="b" then="a"/>', '<rsc_colocation id="o" rsc="a" with-rsc="b" score="INFINITY"/>',
-])
+@pytest.mark.parametrize(
+    "constraint",
+    [
+        '<rsc_order id="o" first="b" then="a"/>',
+        '<rsc_colocation id="o" rsc="a" with-rsc="b" score="INFINITY"/>',
+    ],
+)
 def test_what_waits_for_a_stopped_resource_comes_with_its_start_and_with_nothing_else(constraint: str) -> None:
     view, moves = asked(scenario(primitive("b", STOPPED) + primitive("a"), constraint), "a")
     assert view.node is None or view.not_running
-    assert {(move.kind, move.subject) for move in moves} == {("meta", "target-role=Started of b"), ("constraint-removed", "o")}
-    assert moves[0].remedy == "crm_resource -r b --meta -p target-role -v Started" and all(move.places for move in moves)
+    assert {(move.kind, move.subject) for move in moves} == {
+        ("meta", "target-role=Started of b"),
+        ("constraint-removed", "o"),
+    }
+    assert moves[0].remedy == "crm_resource -r b --meta -p target-role -v Started" and all(
+        move.places for move in moves
+    )
 
 
 @pytest.mark.parametrize("name", ["b$(id)", "b;id", "b`id`", "b&gt;x"])
@@ -171,7 +224,10 @@ def test_the_connection_to_a_remote_node_comes_before_a_start_there() -> None:
 def test_what_runs_and_loses_quorum_does_not_stay() -> None:
     root = scenario(primitive("a"), quorum=0, status={1: history("a", 1)})
     said = command.answer(root, NOW, "a", None, False)
-    assert said.startswith("a: is Started on n1, will be Stopped\n  does not go on: ") and "bring back enough nodes" in said
+    assert (
+        said.startswith("a: is Started on n1, will be Stopped\n  does not go on: ")
+        and "bring back enough nodes" in said
+    )
 
 
 def test_a_member_of_a_group_waits_for_the_one_before_it() -> None:
@@ -195,14 +251,18 @@ def test_a_limit_of_a_clone_and_a_group() -> None:
     group = f'<group id="g">{primitive("a")}{primitive("b")}</group>'
     view, _ = asked(scenario(group, '<rsc_location id="never" rsc="g" node="n1" score="-INFINITY"/>'), "b")
     assert view.node == "n2"
-    assert causes.Because(kind="colocation", subject="#group-members", resource="a", node="n1", score=-1_000_000,
-                          detail="implied") in view_of(view, "n1").because
+    assert (
+        causes.Because(
+            kind="colocation", subject="#group-members", resource="a", node="n1", score=-1_000_000, detail="implied"
+        )
+        in view_of(view, "n1").because
+    )
 
 
-# ---- the cause behind the cause ---------------------------------------------------------------------------------------
-
-PING = ('<rsc_location id="connected" rsc="a"><rule id="r" score="-INFINITY" boolean-op="or"><expression id="e1" attribute="pingd" '
-        'operation="not_defined"/><expression id="e2" attribute="pingd" operation="lte" value="0" type="number"/></rule></rsc_location>')
+PING = (
+    '<rsc_location id="connected" rsc="a"><rule id="r" score="-INFINITY" boolean-op="or"><expression id="e1" attribute="pingd" '
+    'operation="not_defined"/><expression id="e2" attribute="pingd" operation="lte" value="0" type="number"/></rule></rsc_location>'
+)
 DATABASE = f'<clone id="c">{meta("c", promotable="true")}{primitive("db")}</clone>'
 
 
@@ -211,10 +271,14 @@ def told(root: etree._Element, name: str, waiting: tuple[protocol.Waiting, ...] 
 
 
 def test_the_attribute_is_named_that_a_rule_looks_at() -> None:
-    said = told(scenario(primitive("a"), PING, status={1: attributes(1, pingd="0"), 2: attributes(2, pingd="1000")}), "a")
+    said = told(
+        scenario(primitive("a"), PING, status={1: attributes(1, pingd="0"), 2: attributes(2, pingd="1000")}), "a"
+    )
     assert "pingd is 0 on n1: location constraint connected (-INFINITY)" in said
     assert "if that were different: pingd is 0 on n1 -> n1" in said and "delete" not in said
-    assert "pingd is not set on n2: location" in told(scenario(primitive("a"), PING, status={1: attributes(1, pingd="0")}), "a")
+    assert "pingd is not set on n2: location" in told(
+        scenario(primitive("a"), PING, status={1: attributes(1, pingd="0")}), "a"
+    )
 
 
 def test_the_health_of_a_node_is_named() -> None:
@@ -229,11 +293,17 @@ def test_the_capacity_that_is_short_is_named() -> None:
     has = {n: f'<utilization id="n{n}"><nvpair id="nm{n}" name="memory" value="{n}024"/></utilization>' for n in (1, 2)}
     option = '<nvpair id="p" name="placement-strategy" value="utilization"/>'
     said = told(scenario(primitive("a", needs), options=option, configured=has), "a")
-    assert "no room left (utilization): memory: 4096 needed, 1024 left" in said and "memory: 4096 needed, 2024 left" in said
+    assert (
+        "no room left (utilization): memory: 4096 needed, 1024 left" in said
+        and "memory: 4096 needed, 2024 left" in said
+    )
 
 
 def test_a_promotion_score_that_nobody_has_is_named_for_the_clone_and_for_who_depends_on_it() -> None:
-    root = scenario(DATABASE + primitive("a"), '<rsc_colocation id="with" rsc="a" with-rsc="c" with-rsc-role="Promoted" score="INFINITY"/>')
+    root = scenario(
+        DATABASE + primitive("a"),
+        '<rsc_colocation id="with" rsc="a" with-rsc="c" with-rsc-role="Promoted" score="INFINITY"/>',
+    )
     lack = "no node has a promotion score for c (attribute master-db)"
     assert f"is not promoted: {lack}" in told(root, "c")
     assert f"does not run: {lack}" in told(root, "a")
@@ -248,11 +318,14 @@ def test_instances_are_counted_that_an_order_waits_for() -> None:
     assert said.startswith("a: is and stays Stopped")
 
 
-@pytest.mark.parametrize("constraint", [
-    '<rsc_ticket id="t" rsc="a" ticket="T" loss-policy="stop"/>',
-    '<rsc_location id="drbd-fence-by-handler-r0-c" rsc="a"><rule id="r" score="-INFINITY"><expression id="e" attribute="#uname" '
-    'operation="ne" value="n2"/></rule></rsc_location>',
-])
+@pytest.mark.parametrize(
+    "constraint",
+    [
+        '<rsc_ticket id="t" rsc="a" ticket="T" loss-policy="stop"/>',
+        '<rsc_location id="drbd-fence-by-handler-r0-c" rsc="a"><rule id="r" score="-INFINITY"><expression id="e" attribute="#uname" '
+        'operation="ne" value="n2"/></rule></rsc_location>',
+    ],
+)
 def test_nobody_is_advised_to_delete_a_safeguard(constraint: str) -> None:
     said = told(scenario(primitive("a"), constraint), "a")
     assert "delete" not in said and "clear" not in said
@@ -280,7 +353,9 @@ def test_a_service_inside_a_bundle_needs_its_container_and_no_other_node_is_name
 def test_no_start_is_promised_while_the_cluster_waits() -> None:
     waits = protocol.Waiting(code="nodes", text="WAITING FOR n2. Start it", stops_all=True)
     said = told(scenario(primitive("a")), "a", (waits,))
-    assert said.startswith("a: is and stays Stopped\n  does not run: the cluster waits") and said.endswith("! WAITING FOR n2. Start it")
+    assert said.startswith("a: is and stays Stopped\n  does not run: the cluster waits") and said.endswith(
+        "! WAITING FOR n2. Start it"
+    )
     lost = protocol.Waiting(code="fencing", text="n9 was lost and is not fenced")
     assert "will be Started" in told(scenario(primitive("a")), "a", (lost,))  # it never ran there
 
@@ -310,7 +385,9 @@ def test_answers_as_text_and_values() -> None:
 
 def test_explain_and_dot_work_on_a_file(tmp_path) -> None:  # type: ignore[no-untyped-def]
     file = tmp_path / "cib.xml"
-    file.write_bytes(etree.tostring(scenario(primitive("a") + primitive("b"), '<rsc_order id="o" first="a" then="b"/>')))
+    file.write_bytes(
+        etree.tostring(scenario(primitive("a") + primitive("b"), '<rsc_order id="o" first="a" then="b"/>'))
+    )
     told = CliRunner().invoke(command.explain, ["b", "-x", str(file)])
     assert told.exit_code == 0 and told.output.startswith("b: is Stopped, will be Started on n2")
     assert CliRunner().invoke(command.explain, ["b", "-x", str(tmp_path / "none")]).exit_code == 66

@@ -21,7 +21,16 @@ def histories(node: int, **ended: tuple[str, int, int]) -> str:
         entries = [(f"{name}_last_failure_0" if rc else f"{name}_last_0", operation, rc, interval_ms, 2 * number)]
         entries += [(f"{name}_last_0", "stop", 0, 0, 2 * number + 1)] if rc and operation != "stop" else []
         records = (
-            build.lrm_rsc_op(name, what, code, interval_ms=every, call=call, action=call, id=id, exit_reason="it says why" if code else "")
+            build.lrm_rsc_op(
+                name,
+                what,
+                code,
+                interval_ms=every,
+                call=call,
+                action=call,
+                id=id,
+                exit_reason="it says why" if code else "",
+            )
             for id, what, code, every, call in entries
         )
         found += build.lrm_resource(name, "".join(records))
@@ -31,7 +40,8 @@ def histories(node: int, **ended: tuple[str, int, int]) -> str:
 def failed(node: int, *names: str, rc: int = 1) -> str:
     """Their starts, so the node is closed to them."""
     return histories(node, **{name: ("start", rc, 0) for name in names}) + attributes(
-        node, **{f"fail_count_{name}__start_0": MANY for name in names})
+        node, **{f"fail_count_{name}__start_0": MANY for name in names}
+    )
 
 
 def remedies(root: object, name: str, node: str | None = None) -> list[tuple[str | None, tuple[str, ...]]]:
@@ -64,7 +74,9 @@ def test_what_on_fail_keeps_stopped_says_so() -> None:
 def test_a_blocked_resource_is_freed_where_it_is() -> None:
     root = scenario(primitive("b"), status={1: histories(1, b=("stop", 1, 0))})
     _, moves = asked(root, "b")
-    assert [(move.remedy, move.places, move.frees) for move in moves] == [("crm_resource --cleanup -r b -N n1", ("n1",), True)]
+    assert [(move.remedy, move.places, move.frees) for move in moves] == [
+        ("crm_resource --cleanup -r b -N n1", ("n1",), True)
+    ]
     root = scenario(primitive("u", meta("u", is_managed="false")), status={1: histories(1, u=("start", 0, 0))})
     assert [(move.subject, move.frees) for move in asked(root, "u")[1]][0] == ("is-managed=true of u", True)
 
@@ -77,13 +89,17 @@ def test_a_node_that_a_failure_has_closed_is_opened_by_a_cleanup() -> None:
     assert "-> n1; n2 would be open to it again" in told(root, "mail")
 
 
-NOWHERE = ('<rsc_location id="only-n1" rsc="db"><rule id="r" score="-INFINITY"><expression id="e" attribute="#uname" operation="ne" '
-           'value="n9"/></rule></rsc_location>')
+NOWHERE = (
+    '<rsc_location id="only-n1" rsc="db"><rule id="r" score="-INFINITY"><expression id="e" attribute="#uname" operation="ne" '
+    'value="n9"/></rule></rsc_location>'
+)
 
 
 def test_a_member_of_a_group_names_the_ban_on_its_group() -> None:
     root = scenario(f'<group id="db">{primitive("fs")}{primitive("pgsql")}</group>', NOWHERE)
-    assert "it needs fs, and that does not run: constraints keep fs from every node that is available: only-n1" in told(root, "pgsql")
+    assert "it needs fs, and that does not run: constraints keep fs from every node that is available: only-n1" in told(
+        root, "pgsql"
+    )
     lifted = "somebody has set this ban: ask why before you lift it: crm configure delete only-n1"
     assert remedies(root, "pgsql") == remedies(root, "db") == [(lifted, ("n1",))]
 
@@ -92,14 +108,22 @@ def test_the_last_member_of_a_group_names_the_one_that_is_down() -> None:
     group = f'<group id="g">{primitive("d1")}{primitive("d2")}{primitive("d3")}</group>'
     root = scenario(group, status={1: failed(1, "d2"), 2: failed(2, "d2")})
     said = told(root, "d3")
-    assert "it needs d2, and that does not run: d2 has failed on every node that is available: d2_start_0 failed on n1: rc=1" in said
+    assert (
+        "it needs d2, and that does not run: d2 has failed on every node that is available: d2_start_0 failed on n1: rc=1"
+        in said
+    )
     assert "crm_resource --cleanup -r d2 -N n1" in said
 
 
 def test_what_needs_a_failed_resource_gets_its_cleanup_and_keeps_its_constraint() -> None:
-    root = scenario(primitive("store") + primitive("web"), '<rsc_colocation id="with" rsc="web" with-rsc="store" score="INFINITY"/>',
-               status={1: failed(1, "store"), 2: failed(2, "store")})
-    assert "it needs store, and that does not run: store has failed on every node that is available" in told(root, "web")
+    root = scenario(
+        primitive("store") + primitive("web"),
+        '<rsc_colocation id="with" rsc="web" with-rsc="store" score="INFINITY"/>',
+        status={1: failed(1, "store"), 2: failed(2, "store")},
+    )
+    assert "it needs store, and that does not run: store has failed on every node that is available" in told(
+        root, "web"
+    )
     assert remedies(root, "web") == [(f"crm_resource --cleanup -r store -N n{n}", (f"n{n}",)) for n in (1, 2)]
 
 
@@ -125,10 +149,16 @@ def test_two_causes_have_two_remedies() -> None:
     assert said.endswith("crm_resource --cleanup -r a -N n2")
 
 
-@pytest.mark.parametrize(("rc", "first"), [
-    (2, "if this were mended: a_start_0 failed on n1: rc=2 it says why; and then the failures of a on n1 were cleaned up"),
-    (1, "if the cause of the failures of a on n1 were mended, and then they were cleaned up"),
-])
+@pytest.mark.parametrize(
+    ("rc", "first"),
+    [
+        (
+            2,
+            "if this were mended: a_start_0 failed on n1: rc=2 it says why; and then the failures of a on n1 were cleaned up",
+        ),
+        (1, "if the cause of the failures of a on n1 were mended, and then they were cleaned up"),
+    ],
+)
 def test_a_failure_that_comes_again_names_its_cause_first(rc: int, first: str) -> None:
     root = scenario(primitive("a"), status={1: failed(1, "a", rc=rc), 2: failed(2, "a", rc=rc)})
     assert f"What would change where a is:\n  * {first} -> n1\n" in told(root, "a")
@@ -145,12 +175,17 @@ def test_what_the_cluster_tries_again_by_itself_says_when() -> None:
 
 
 def test_the_command_that_lifts_a_ban_is_named() -> None:
-    said = told(scenario(primitive("a"), '<rsc_location id="cli-ban-a-on-n1" rsc="a" node="n1" score="-INFINITY"/>'), "a")
+    said = told(
+        scenario(primitive("a"), '<rsc_location id="cli-ban-a-on-n1" rsc="a" node="n1" score="-INFINITY"/>'), "a"
+    )
     assert "somebody has set this ban: ask why before you lift it: crm_resource --clear -r a\n" in said
 
 
 def test_of_a_lost_node_nobody_says_that_something_runs_there() -> None:
-    root = scenario(primitive("a") + '<primitive id="power" class="stonith" type="fence_x"/>', status={2: histories(2, a=("stop", 1, 0))})
+    root = scenario(
+        primitive("a") + '<primitive id="power" class="stonith" type="fence_x"/>',
+        status={2: histories(2, a=("stop", 1, 0))},
+    )
     option, state = root.find(".//nvpair[@name='fencing-enabled']"), root.find(".//node_state[@uname='n2']")
     assert option is not None and state is not None
     option.set("value", "true")
@@ -163,7 +198,9 @@ def test_of_a_lost_node_nobody_says_that_something_runs_there() -> None:
 
 
 def test_a_connection_that_waits_before_it_is_tried_again_says_so() -> None:
-    interval = '<instance_attributes id="i"><nvpair id="r" name="reconnect_interval" value="60s"/></instance_attributes>'
+    interval = (
+        '<instance_attributes id="i"><nvpair id="r" name="reconnect_interval" value="60s"/></instance_attributes>'
+    )
     far = f'<primitive id="far" class="ocf" provider="pacemaker" type="remote">{interval}</primitive>'
     root = scenario(far, status={1: histories(1, far=("monitor", 1, 10_000))})
     for entry in root.iter("lrm_rsc_op"):

@@ -20,24 +20,49 @@ from .fake_manager import CIB, FakeManager
 from .test_monitor import run
 
 
-@pytest.mark.parametrize(("name", "told"), [
-    ("all is well", ()),
-    ("the server of a group starts nowhere",
-     ("web is down: server does not run on any node. Start failed on n1, n2 and n3: exit code 1. This began 10 minutes ago "
-      "(`quorate explain server`)",)),
-    ("it has failed on the other nodes",
-     ("app can run on n1 only, because it has failed on n2 and n3. Mend the cause there and run `crm resource cleanup app`; "
-      "the service may then move at once (`quorate explain app`)",)),
-    ("the fence device is dead",
-     ("No node can be fenced: power does not run. If n1 is lost, its services stay down (`quorate explain power`)",)),
-    ("it is configured for one node", ()),
-    ("a node is lost with its services", ("n2 is away. If one more node is lost, the cluster has no quorum and stops all services",)),
-     # the manager tells what is waited for
-    ("this side has no quorum",
-     ("n2 is lost. Nobody knows whether web still runs there. This began 1 minute ago",)),
-    ("a link is down", ("All services run. n2 is not heard on link a. If link b fails too, n1 loses n2, and services may stop "
-                        "(`quorate links`)",)),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("name", "told"),
+    [
+        ("all is well", ()),
+        (
+            "the server of a group starts nowhere",
+            (
+                "web is down: server does not run on any node. Start failed on n1, n2 and n3: exit code 1. This began 10 minutes ago "
+                "(`quorate explain server`)",
+            ),
+        ),
+        (
+            "it has failed on the other nodes",
+            (
+                "app can run on n1 only, because it has failed on n2 and n3. Mend the cause there and run `crm resource cleanup app`; "
+                "the service may then move at once (`quorate explain app`)",
+            ),
+        ),
+        (
+            "the fence device is dead",
+            (
+                "No node can be fenced: power does not run. If n1 is lost, its services stay down (`quorate explain power`)",
+            ),
+        ),
+        ("it is configured for one node", ()),
+        (
+            "a node is lost with its services",
+            ("n2 is away. If one more node is lost, the cluster has no quorum and stops all services",),
+        ),
+        # the manager tells what is waited for
+        (
+            "this side has no quorum",
+            ("n2 is lost. Nobody knows whether web still runs there. This began 1 minute ago",),
+        ),
+        (
+            "a link is down",
+            (
+                "All services run. n2 is not heard on link a. If link b fails too, n1 loses n2, and services may stop "
+                "(`quorate links`)",
+            ),
+        ),
+    ],
+)
 def test_what_an_administrator_must_know_first(name: str, told: tuple[str, ...]) -> None:
     state, more, _ = MATRIX[name]
     at = AT + 605 if "10 minutes" in "".join(told) else NOW
@@ -45,8 +70,10 @@ def test_what_an_administrator_must_know_first(name: str, told: tuple[str, ...])
 
 
 def test_monitoring_is_warned_of_what_is_down_and_not_of_a_node_in_standby() -> None:
-    for name, line in (("the other nodes are in standby", "CLUSTER OK: 1 node online, 2 standby nodes, "),
-                       ("a service has failed on every node", "CLUSTER WARN: app is down")):  # fmt: skip
+    for name, line in (
+        ("the other nodes are in standby", "CLUSTER OK: 1 node online, 2 standby nodes, "),
+        ("a service has failed on every node", "CLUSTER WARN: app is down"),
+    ):
         state, more, _ = MATRIX[name]
         status = build(state.cib.root, LocalTime(NOW, UTC), reply=state.reply(**more))
         assert status.headlines and simple(status).startswith(line)
@@ -65,4 +92,6 @@ def test_both_commands_begin_with_it(tmp_path: Path) -> None:
 def test_what_is_waited_for_stands_above_what_the_next_loss_would_cost() -> None:
     state, more, _ = MATRIX["a node is lost with its services"]
     first, second = build(state.cib.root, LocalTime(NOW, UTC), reply=state.reply(**more)).first_lines
-    assert first.startswith("n2 was lost and is not fenced") and second.startswith("n2 is away. If one more node is lost")
+    assert first.startswith("n2 was lost and is not fenced") and second.startswith(
+        "n2 is away. If one more node is lost"
+    )

@@ -33,14 +33,18 @@ def place(manager: FakeManager) -> Path:
     return Path(manager.directory)
 
 
-@pytest.mark.parametrize("args", [("--locate", "-r", "web"), ("--list",), ("--why", "-r", "web"), ("--restart", "-r", "web")])
+@pytest.mark.parametrize(
+    "args", [("--locate", "-r", "web"), ("--list",), ("--why", "-r", "web"), ("--restart", "-r", "web")]
+)
 def test_crm_resource_does_not_answer(place: Path, args: tuple[str, ...]) -> None:
     call, out, err = captured("crm_resource", *args, environ={"QUORATE_RUN": str(place), "TZ": "UTC"})
     assert cli.execute(call) == 4 and out.getvalue() == "" and TOLD in err.getvalue()
 
 
 def test_parameters_can_be_read_all_the_same(place: Path) -> None:
-    call, out, err = captured("crm_resource", "-r", "web", "--query-xml", environ={"QUORATE_RUN": str(place), "TZ": "UTC"})
+    call, out, err = captured(
+        "crm_resource", "-r", "web", "--query-xml", environ={"QUORATE_RUN": str(place), "TZ": "UTC"}
+    )
     assert cli.execute(call) == 0 and 'id="web"' in out.getvalue(), err.getvalue()
 
 

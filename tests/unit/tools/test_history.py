@@ -47,12 +47,22 @@ class Node:
         self.behind: lineages.Reaches = ()
         self.save()
 
-    def change(self, xml: str, section: str = "resources", *, command: str = "crm configure", whole: bool = False) -> None:
+    def change(
+        self, xml: str, section: str = "resources", *, command: str = "crm configure", whole: bool = False
+    ) -> None:
         self.index, self.at = self.index + 1, self.at + 3600
         change = entries.Change(
-            request=f"r{self.index}", origin="n1", client="crm", user="root", kind="modify", section=section, xml=xml.encode(),
-            allow_create=True, at=self.at, command=command,
-        )  # fmt: skip
+            request=f"r{self.index}",
+            origin="n1",
+            client="crm",
+            user="root",
+            kind="modify",
+            section=section,
+            xml=xml.encode(),
+            allow_create=True,
+            at=self.at,
+            command=command,
+        )
         assert carry_out(self.cib, change) == ""
         position = Position(1_000_000, self.index)
         self.behind = lineages.noted(self.behind, position, change.request)
@@ -74,8 +84,17 @@ class Node:
 
 def changed(xml: str, section: str = "resources") -> entries.Change:
     """By another node."""
-    return entries.Change(request=xml, origin="n2", client="crm", user="root", kind="modify", section=section, xml=xml.encode(),
-                          allow_create=True, at=NOON)  # fmt: skip
+    return entries.Change(
+        request=xml,
+        origin="n2",
+        client="crm",
+        user="root",
+        kind="modify",
+        section=section,
+        xml=xml.encode(),
+        allow_create=True,
+        at=NOON,
+    )
 
 
 def dummy(name: str, **values: str) -> str:
@@ -105,7 +124,11 @@ def test_each_change_is_listed_with_time_author_command_and_difference(node: Nod
     assert "+ primitive web ocf:quorate:Dummy" in out
     assert "2  2026-11-21 14:00:00  root@n1  crm_resource -r web -p state -v /b" in out
     changed = out[out.index("14:00:00") :].splitlines()[1:4]
-    assert [line.strip() for line in changed] == ["primitive web ocf:quorate:Dummy", '-     params state="/a"', '+     params state="/b"']
+    assert [line.strip() for line in changed] == [
+        "primitive web ocf:quorate:Dummy",
+        '-     params state="/a"',
+        '+     params state="/b"',
+    ]
     assert FIRST in out
 
 
@@ -113,7 +136,9 @@ def test_what_an_agent_may_have_written_has_no_person(node: Node) -> None:
     """`crm_attribute`, as the agents of databases call it."""
     pair = '<nvpair id="a-1" name="{}" value="1"/>'
     for number, name in enumerate(("data-status", "standby"), 1):
-        xml = f'<nodes><node id="1"><instance_attributes id="a">{pair.format(name)}</instance_attributes></node></nodes>'
+        xml = (
+            f'<nodes><node id="1"><instance_attributes id="a">{pair.format(name)}</instance_attributes></node></nodes>'
+        )
         written = msgspec.structs.replace(changed(xml, "nodes"), command=f"crm_attribute -n {name}", origin="n1")
         told = head(_authored(entries.encode_change(written), Position(1, number), 1))
         assert f"{'on n1' if name == 'data-status' else 'root@n1'}  crm_attribute" in told
@@ -140,7 +165,9 @@ def test_a_time_means_what_was_in_force_then(node: Node) -> None:
     found = [book.as_of(NOON + later) for later in (0, 3600, 7000, 10**6)]
     assert [entry.number for entry in found if entry is not None] == ["0", "1", "1", "3"]
     assert book.as_of(NOON - 1) is None
-    assert "nothing as old as '2020-01-01'; the history of this node begins at 2026-11-21 12:00:00" in failed("show", "2020-01-01")
+    assert "nothing as old as '2020-01-01'; the history of this node begins at 2026-11-21 12:00:00" in failed(
+        "show", "2020-01-01"
+    )
     assert "There is no entry 77" in failed("show", "77")
     assert "is no time" in failed("show", "some", "day")
 
@@ -194,8 +221,6 @@ def test_damage_costs_the_differences_up_to_the_next_whole_configuration(node: N
         assert ConfigurationHistory(node.state / "history").latest(2)[0].cib
 
 
-# ---- restoring --------------------------------------------------------------------------------------------------------
-
 NODES = """<nodes><node id="1" uname="n1"><instance_attributes id="a-{0}"><nvpair id="s-{0}" name="rack" value="{0}"/>
 </instance_attributes></node>{1}</nodes>"""
 
@@ -230,8 +255,16 @@ def test_one_section_comes_back_alone_and_what_the_cluster_would_refuse_is_told(
 
 
 def test_the_clusters_settings_are_told_in_words_and_never_restored(node: Node) -> None:
-    first = Agreed(cluster="web", nodes=(Member(name="n1", id=1),), links=(), engine="heartbeat", token_ms=1000, quorum=Quorum(), epoch=1,
-                   identity="mine")  # fmt: skip
+    first = Agreed(
+        cluster="web",
+        nodes=(Member(name="n1", id=1),),
+        links=(),
+        engine="heartbeat",
+        token_ms=1000,
+        quorum=Quorum(),
+        epoch=1,
+        identity="mine",
+    )
     second = msgspec.structs.replace(first, token_ms=2000, epoch=2, former=first)
     past = node.cib.copy()
     docs = []
@@ -241,9 +274,6 @@ def test_the_clusters_settings_are_told_in_words_and_never_restored(node: Node) 
     assert difference(*docs) == ["+ settings: token_ms is 2000 instead of 1000"]
     assert difference(node.cib, docs[0]) == []
     assert restore.staged(node.cib, restore.as_it_was(node.cib, docs[1]), NOON) is None
-
-
-# ---- forks ------------------------------------------------------------------------------------------------------------
 
 
 def test_a_forks_changes_come_back_beside_what_came_since(node: Node) -> None:

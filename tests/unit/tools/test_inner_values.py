@@ -63,7 +63,11 @@ def values(cib: Path, attribute: str) -> dict[str, str | None]:
 @pytest.mark.parametrize("resource", sorted(NAMES))
 @pytest.mark.parametrize("command", ["crm_resource", "crm"])
 def test_what_is_stopped_is_stopped_with_all_that_is_inside(cib: Path, resource: str, command: str) -> None:
-    words = ["-r", resource, "-m", "-p", "target-role", "-v", "Stopped"] if command == "crm_resource" else ["resource", "stop", resource]
+    words = (
+        ["-r", resource, "-m", "-p", "target-role", "-v", "Stopped"]
+        if command == "crm_resource"
+        else ["resource", "stop", resource]
+    )
     code, _, err = run(cib, command, *words)
     assert (code, err) == (0, "")
     inside = NAMES[resource].split()
@@ -104,7 +108,9 @@ def test_a_value_that_does_not_count_is_no_success(cib: Path) -> None:
 
 
 def test_groups_that_go_with_it_are_changed_whole(cib: Path) -> None:
-    text = cib.read_text().replace("<constraints/>", '<constraints><rsc_colocation id="k" rsc="web" with-rsc="c1"/></constraints>')
+    text = cib.read_text().replace(
+        "<constraints/>", '<constraints><rsc_colocation id="k" rsc="web" with-rsc="c1"/></constraints>'
+    )
     cib.write_text(text)
     assert run(cib, "crm_resource", "-r", "c1", "-m", "-p", "target-role", "-v", "Stopped", "--recursive")[0] == 0
     found = values(cib, "target-role")
@@ -124,17 +130,24 @@ def test_what_is_left_alone_is_told(cib: Path) -> None:
     assert code == 0
     assert "nothing changes for srv before it is managed again" in err
     assert run(cib, "crm", "resource", "manage", "srv")[0] == 0
-    option = '<cluster_property_set id="o"><nvpair id="o-s" name="stonith-enabled" value="false"/></cluster_property_set>'
+    option = (
+        '<cluster_property_set id="o"><nvpair id="o-s" name="stonith-enabled" value="false"/></cluster_property_set>'
+    )
     gone = 'in_ccm="false" crmd="offline" join="down" expected="down" holding="b"'
     left = cib.read_text().replace("<crm_config/>", f"<crm_config>{option}</crm_config>")
     cib.write_text(left.replace('in_ccm="true" crmd="online" join="member" expected="member"', gone))
-    assert "nothing changes for srv: n1 left the cluster while it ran there" in run(cib, "crm", "resource", "stop", "srv")[2]
+    assert (
+        "nothing changes for srv: n1 left the cluster while it ran there"
+        in run(cib, "crm", "resource", "stop", "srv")[2]
+    )
 
 
 def test_the_values_of_a_clone_and_of_what_is_inside_are_listed_before_one_is_changed(cib: Path) -> None:
     """As Pacemaker 3.0.0 lists them."""
     assert run(cib, "crm_resource", "-r", "c2", "-m", "-p", "priority", "-v", "1")[1].startswith("Set 'c2' option: id=")
-    assert run(cib, "crm_resource", "-r", "p2", "-m", "-p", "priority", "-v", "2", "--force")[1].startswith("Set 'p2' option: id=")
+    assert run(cib, "crm_resource", "-r", "p2", "-m", "-p", "priority", "-v", "2", "--force")[1].startswith(
+        "Set 'p2' option: id="
+    )
     assert run(cib, "crm_resource", "-r", "p2", "-m", "-p", "priority", "-v", "3")[1].splitlines() == [
         "Multiple attributes match name=priority",
         "  Value: 2 \t(id=p2-meta_attributes-priority)",

@@ -14,7 +14,9 @@ from quorate.tools.invocation import Invocation
 def run(*args: str) -> tuple[int, str, str]:
     out, err = io.StringIO(), io.StringIO()
     environ = {"TZ": "Europe/Berlin"}
-    code = execute(Invocation(name="iso8601", args=list(args), out=out, err=err, wall=lambda: 1_700_000_000.0, environ=environ))
+    code = execute(
+        Invocation(name="iso8601", args=list(args), out=out, err=err, wall=lambda: 1_700_000_000.0, environ=environ)
+    )
     return code, out.getvalue(), err.getvalue()
 
 
@@ -39,18 +41,25 @@ def test_as_the_peer_prints_it(args: tuple[str, ...], expected: str) -> None:
     assert run(*args) == (0, expected + "\n", "")
 
 
-@pytest.mark.parametrize("args", [("-d", "junk"), ("-d", "2024-02-30"), ("-D", "junk"), ("-p", "junk"), ("-p", "P1D/P2D")])
+@pytest.mark.parametrize(
+    "args", [("-d", "junk"), ("-d", "2024-02-30"), ("-D", "junk"), ("-p", "junk"), ("-p", "P1D/P2D")]
+)
 def test_what_is_none_of_these_is_said(args: tuple[str, str]) -> None:
     code, out, error = run(*args)
     assert (code, out) == (2, "") and "Invalid" in error and args[1] in error
 
 
-@pytest.mark.parametrize(("date", "span", "end", "utc"), [
-    ("2024-03-01 00:30 +02:00", "P1M", "2024-04-01 00:30:00 +02:00", "2024-03-31 22:30:00Z"),
-    ("2024-03-30T12:00", "P1D", "2024-03-31 12:00:00 +02:00", "2024-03-31 10:00:00Z"),  # summer time begins
-    ("2024-03-31", "P-1M", "2024-02-29 00:00:00Z", "2024-02-29 00:00:00Z"),
-])  # fmt: skip
-def test_a_duration_is_counted_and_its_end_told_where_the_start_was_written(date: str, span: str, end: str, utc: str) -> None:
+@pytest.mark.parametrize(
+    ("date", "span", "end", "utc"),
+    [
+        ("2024-03-01 00:30 +02:00", "P1M", "2024-04-01 00:30:00 +02:00", "2024-03-31 22:30:00Z"),
+        ("2024-03-30T12:00", "P1D", "2024-03-31 12:00:00 +02:00", "2024-03-31 10:00:00Z"),  # summer time begins
+        ("2024-03-31", "P-1M", "2024-02-29 00:00:00Z", "2024-02-29 00:00:00Z"),
+    ],
+)
+def test_a_duration_is_counted_and_its_end_told_where_the_start_was_written(
+    date: str, span: str, end: str, utc: str
+) -> None:
     code, out, _ = run("-d", date, "-D", span, "-E", utc)
     assert code == 0 and out.endswith(f"Duration ends at: {end}\n")
 
@@ -69,9 +78,16 @@ def test_the_calendar_ends(span: str) -> None:
 def test_the_same_as_xml() -> None:
     code, out, _ = run("--output-as=xml", "-d", "2024-03-05", "-D", "P1D", "-p", "2024-065/P1D")
     assert code == 0
-    assert [(each.tag, each.text) for each in etree.fromstring(out).iter("date", "duration", "duration_ends", "start", "end")] == [
-        ("date", "2024-03-05 00:00:00Z"), ("duration", " 1 day "), ("duration_ends", "2024-03-06 00:00:00Z"),
-        ("start", "2024-03-05 00:00:00Z"), ("end", "2024-03-06 00:00:00Z")]
+    assert [
+        (each.tag, each.text)
+        for each in etree.fromstring(out).iter("date", "duration", "duration_ends", "start", "end")
+    ] == [
+        ("date", "2024-03-05 00:00:00Z"),
+        ("duration", " 1 day "),
+        ("duration_ends", "2024-03-06 00:00:00Z"),
+        ("start", "2024-03-05 00:00:00Z"),
+        ("end", "2024-03-06 00:00:00Z"),
+    ]
     assert 'code="2"' in run("--output-as=xml", "-d", "junk")[1]
 
 

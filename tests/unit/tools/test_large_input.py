@@ -40,6 +40,9 @@ def test_a_script_of_too_many_lines_is_not_begun(tmp_path: Path, monkeypatch: py
     monkeypatch.setattr(lexer, "LINES_MAX", 3)
     shell = Shell(tmp_path)
     (tmp_path / "f").write_text("primitive x Dummy\n" * 4)
-    for done in (shell.run(stdin="configure\n" + "primitive x Dummy\n" * 3), shell.run("configure", "load", "update", "f")):
+    for done in (
+        shell.run(stdin="configure\n" + "primitive x Dummy\n" * 3),
+        shell.run("configure", "load", "update", "f"),
+    ):
         assert done.code == 1 and "there are more than 3 lines; name the right file, or give them in parts" in done.err
         assert done.text == CIB

@@ -17,27 +17,37 @@ from tests.unit.shell.shells import CIB
 def test_what_is_saved_is_utf8_in_every_locale(words: tuple[str, ...], tmp_path: Path):
     (tmp_path / "cib.xml").write_text(CIB.replace('id="a"', 'id="a" description="für 主库"'), encoding="utf-8")
     environment = {"CIB_file": str(tmp_path / "cib.xml"), "PYTHONIOENCODING": "latin-1", "PATH": "/usr/bin:/bin"}
-    done = subprocess.run([sys.executable, "-Pm", "quorate.tools.cli", *words], env=environment, capture_output=True, check=False)
+    done = subprocess.run(
+        [sys.executable, "-Pm", "quorate.tools.cli", *words], env=environment, capture_output=True, check=False
+    )
     assert (done.returncode, done.stderr) == (0, b"")
     assert "für 主库" in done.stdout.decode("utf-8")
 
 
 def test_a_refused_command_names_what_nobody_can_see(tmp_path: Path):
     (tmp_path / "cib.xml").write_text(CIB)
-    call, _, err = captured("crm_resource", "--resource\u00a0a", "--locate", environ={"CIB_file": str(tmp_path / "cib.xml")})
+    call, _, err = captured(
+        "crm_resource", "--resource\u00a0a", "--locate", environ={"CIB_file": str(tmp_path / "cib.xml")}
+    )
     assert cli.execute(call) != 0
     assert "nobody can see no-break space (U+00A0) in the arguments" in err.getvalue()
-    call, _, err = captured("crm_resource", "--resource", "ü", "--locate", environ={"CIB_file": str(tmp_path / "cib.xml")})
+    call, _, err = captured(
+        "crm_resource", "--resource", "ü", "--locate", environ={"CIB_file": str(tmp_path / "cib.xml")}
+    )
     assert cli.execute(call) != 0 and "nobody can see" not in err.getvalue()
 
 
 def test_xml_with_invisible_characters_is_named(tmp_path: Path):
     pair = '<meta_attributes id="r"><nvpair id="r1" name="is-managed" value="true\u200b"/></meta_attributes>'
-    (tmp_path / "cib.xml").write_text(CIB.replace("</configuration>", f"<rsc_defaults>{pair}</rsc_defaults></configuration>"))
+    (tmp_path / "cib.xml").write_text(
+        CIB.replace("</configuration>", f"<rsc_defaults>{pair}</rsc_defaults></configuration>")
+    )
     call, _, err = captured("crm_verify", "-V", "--xml-file", "cib.xml", cwd=str(tmp_path))
     cli.execute(call)
     assert "r1: nobody can see zero width space (U+200B) in the value of is-managed" in err.getvalue()
-    call, _, err = captured("cibadmin", "-M", "-X", "<nvpair\u00a0id='r1'/>", environ={"CIB_file": str(tmp_path / "cib.xml")})
+    call, _, err = captured(
+        "cibadmin", "-M", "-X", "<nvpair\u00a0id='r1'/>", environ={"CIB_file": str(tmp_path / "cib.xml")}
+    )
     assert cli.execute(call) == 78 and "nobody can see no-break space (U+00A0) in it" in err.getvalue()
 
 
@@ -46,5 +56,7 @@ def test_quorate_writes_utf8_and_names_what_nobody_can_see():
     environment = {"PYTHONIOENCODING": "latin-1", "PATH": "/usr/bin:/bin"}
     done = subprocess.run([sys.executable, "-Pc", program], env=environment, capture_output=True, check=False)
     assert (done.returncode, done.stdout.decode(), done.stderr) == (0, "für 主库\n", b"")
-    done = subprocess.run([sys.executable, "-Pc", program, "now\u00a0"], env=environment, capture_output=True, check=False)
+    done = subprocess.run(
+        [sys.executable, "-Pc", program, "now\u00a0"], env=environment, capture_output=True, check=False
+    )
     assert done.returncode == 64 and "nobody can see no-break space (U+00A0) in the arguments" in done.stderr.decode()

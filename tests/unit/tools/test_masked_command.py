@@ -11,19 +11,22 @@ from quorate.tools.masks import CHARACTERS_MAX, typed
     ("words", "kept"),
     [
         ("crm|configure|primitive|web|apache|params|port=80", "crm configure primitive web apache params port=80"),
-        ("crm|configure|primitive|f|params|passwd=hush|ip=::1", "crm configure primitive f params passwd=****** ip=::1"),
+        (
+            "crm|configure|primitive|f|params|passwd=hush|ip=::1",
+            "crm configure primitive f params passwd=****** ip=::1",
+        ),
         ("crm|configure|primitive f stonith:fence_apc params passwd=hush login=me", None),
         ("crm|configure|primitive f stonith:fence_apc params passwd='hush hush' login=me", None),
         ("crm_resource|-r|f|-p|passwd|-v|hush", "crm_resource ******"),
         ("crm_resource|-v|hush|--parameter=passwd", "crm_resource ******"),
         ("crm_resource|-v|hush|-ppasswd", "crm_resource ******"),
         ("/usr/sbin/cibsecret|set|f|login|hush", "cibsecret ******"),
-        ("cibadmin|-M|-X|<nvpair id=\"a\" name=\"passwd\" value=\"hush\"/>", None),
+        ('cibadmin|-M|-X|<nvpair id="a" name="passwd" value="hush"/>', None),
         ("cibadmin|-M|--xml-text=<nvpair id='a' value='hush' name='passwd'/>", None),
         ("crm|resource|param|f|set|passwd|hush", "crm ******"),
         ("crm|node|attribute|n1|set|rack|a b", "crm node attribute n1 set rack 'a b'"),
     ],
-)  # fmt: skip
+)
 def test_it_says_what_was_done_and_no_secret(words: str, kept: str | None) -> None:
     name, *args = words.split("|")
     text = typed(name, args)

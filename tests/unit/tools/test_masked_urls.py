@@ -42,25 +42,33 @@ def test_a_secret_in_a_url_is_masked(form: str, secret: str) -> None:
     url, shown = form.format(secret), form.format("******")
     assert Masks().text(f'to "{url}" now') == f'to "{shown}" now'
     assert Masks().text(shown) == shown
-    assert shown.replace("&", "&amp;").encode() in Masks().xml(f'<recipient value="{url.replace("&", "&amp;")}"/>'.encode())
+    assert shown.replace("&", "&amp;").encode() in Masks().xml(
+        f'<recipient value="{url.replace("&", "&amp;")}"/>'.encode()
+    )
     assert secret not in typed("crm", ["configure", "alert", "a", "/bin/true", "to", url])
 
 
-@pytest.mark.parametrize("text", ["https://example.org:8443/a?to=anna@example.org", "ssh://anna@[::1]:22/", "lrm://", "anna@example.org"])
+@pytest.mark.parametrize(
+    "text", ["https://example.org:8443/a?to=anna@example.org", "ssh://anna@[::1]:22/", "lrm://", "anna@example.org"]
+)
 def test_a_url_without_a_secret_stays(text: str) -> None:
     assert Masks().text(text) == text
 
 
 def test_the_history_masks_a_command_that_an_earlier_release_recorded() -> None:
     command = "crm configure alert a /bin/true to https://anna:{}@example.org/"
-    change = entries.Change(request="r", origin="n1", client="crm", user="root", kind="patch", xml=b"", command=command.format("tiger"))
+    change = entries.Change(
+        request="r", origin="n1", client="crm", user="root", kind="patch", xml=b"", command=command.format("tiger")
+    )
     entry = book._authored(entries.encode_change(change), entries.Position(1, 1), 1)
     assert entry.command == command.format("******")
 
 
 def test_an_incident_masks_a_command_that_an_earlier_release_recorded() -> None:
     command = "crm configure alert a /bin/true to https://anna:{}@example.org/"
-    change = entries.Change(request="r", origin="n1", client="crm", user="root", kind="patch", xml=b"<a/>", command=command.format("tiger"))
+    change = entries.Change(
+        request="r", origin="n1", client="crm", user="root", kind="patch", xml=b"<a/>", command=command.format("tiger")
+    )
     assert [fact.why for fact in incident_entries._of_change(1, change, {})] == [command.format("******")]
 
 

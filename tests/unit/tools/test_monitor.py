@@ -91,10 +91,16 @@ def test_a_group_says_how_many_members_are_inactive() -> None:
 
 
 def test_a_bundle_names_each_remark_by_itself_and_leaves_disabled_to_its_replicas() -> None:
-    pairs = "".join(f'<nvpair id="{n}" name="{n}" value="{v}"/>' for n, v in (("is-managed", "false"), ("target-role", "Stopped")))
-    bundle = (f'<bundle id="b"><meta_attributes id="m">{pairs}</meta_attributes>'
-              '<podman image="i" replicas="2" replicas-per-host="2"/></bundle>')
-    assert "Container bundle set: b [i] (unique) (unmanaged):" in show(two_nodes(bundle, states=state(1)), inactive=True)
+    pairs = "".join(
+        f'<nvpair id="{n}" name="{n}" value="{v}"/>' for n, v in (("is-managed", "false"), ("target-role", "Stopped"))
+    )
+    bundle = (
+        f'<bundle id="b"><meta_attributes id="m">{pairs}</meta_attributes>'
+        '<podman image="i" replicas="2" replicas-per-host="2"/></bundle>'
+    )
+    assert "Container bundle set: b [i] (unique) (unmanaged):" in show(
+        two_nodes(bundle, states=state(1)), inactive=True
+    )
 
 
 @pytest.mark.parametrize(("schemas", "told"), [(None, "true"), ((8, 24), None), ((24, 28), "true")])
@@ -107,8 +113,12 @@ def test_maintenance_stands_in_the_document_where_the_installed_schema_knows_it(
         for version in schemas:
             (place / f"resources-2.{version}.rng").touch()
     monkeypatch.setattr(output_schema, "PLACE", str(place))
-    (tmp_path / "cib.xml").write_bytes(two_nodes(primitive("a") + f'<group id="g">{primitive("b")}</group>',
-                                           options='<nvpair id="o-m" name="maintenance-mode" value="true"/>'))  # fmt: skip
+    (tmp_path / "cib.xml").write_bytes(
+        two_nodes(
+            primitive("a") + f'<group id="g">{primitive("b")}</group>',
+            options='<nvpair id="o-m" name="maintenance-mode" value="true"/>',
+        )
+    )
     call, out, _ = captured("crm_mon", "-1r", "--output-as=xml", environ={"CIB_file": str(tmp_path / "cib.xml")})
     assert cli.execute(call) == 0
     found = list(etree.fromstring(out.getvalue().encode()).find("resources").iter("resource", "group"))
@@ -116,7 +126,8 @@ def test_maintenance_stands_in_the_document_where_the_installed_schema_knows_it(
 
 
 @pytest.mark.parametrize(
-    ("newest", "has_removed", "has_fencing"), [(None, False, False), (29, False, False), (41, True, False), (42, True, True)]
+    ("newest", "has_removed", "has_fencing"),
+    [(None, False, False), (29, False, False), (41, True, False), (42, True, True)],
 )
 def test_what_later_schemas_demand_is_there_and_earlier_ones_are_spared(
     newest: int | None, has_removed: bool, has_fencing: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -224,11 +235,21 @@ BUNDLE = """<bundle id="web"><docker image="img" replicas="2"/><network ip-range
 def test_a_part_of_a_bundle_is_shown_by_itself() -> None:
     head = "Full List of Resources:\n  * Container bundle set: web [img]:\n"
     address = "      * web-ip-10.0.0.6\t(ocf:heartbeat:IPaddr2):\t Stopped\n"
-    assert show(two_nodes(BUNDLE), inactive=True, only_resource="web-ip-10.0.0.6").endswith(f"{head}    * Replica[1]\n{address}")
-    assert show(two_nodes(BUNDLE), inactive=True, only_resource="httpd").count("* httpd\t(ocf:heartbeat:apache):\t Stopped") == 2
+    assert show(two_nodes(BUNDLE), inactive=True, only_resource="web-ip-10.0.0.6").endswith(
+        f"{head}    * Replica[1]\n{address}"
+    )
+    assert (
+        show(two_nodes(BUNDLE), inactive=True, only_resource="httpd").count(
+            "* httpd\t(ocf:heartbeat:apache):\t Stopped"
+        )
+        == 2
+    )
     assert show(two_nodes(BUNDLE), inactive=True, only_resource="web").count("    * web-") == 2
     root = etree.Element("crm_mon")
-    xml.fill(root, build(parse_fragment(two_nodes(BUNDLE)), NOW, shown=ShownParts(inactive=True, only_resource="web-docker-1")))
+    xml.fill(
+        root,
+        build(parse_fragment(two_nodes(BUNDLE)), NOW, shown=ShownParts(inactive=True, only_resource="web-docker-1")),
+    )
     assert [[part.get("id") for part in each] for each in root.iter("replica")] == [["web-docker-1"]]
 
 
@@ -239,7 +260,9 @@ def test_a_tag_stands_for_its_nodes_by_name_and_by_id() -> None:
     out = show(data, only_node="odd")
     assert "  * Online: [ node1 ]\n" in out and "Started node1\n" in out
     assert "Node List" not in show(data, only_node="nobody")
-    assert "Node List:\n" in show(data, only_node="node2", by_node=True, brief=True)  # there is one, with nothing to tell
+    assert "Node List:\n" in show(
+        data, only_node="node2", by_node=True, brief=True
+    )  # there is one, with nothing to tell
 
 
 def test_members_of_several_versions_are_told() -> None:
@@ -248,7 +271,9 @@ def test_members_of_several_versions_are_told() -> None:
         attributes = f'<instance_attributes id="s{number}">{pair}</instance_attributes>'
         return state(number, f'<transient_attributes id="{number}">{attributes}</transient_attributes>')
 
-    assert "- MIXED-VERSION partition with quorum\n" in show(two_nodes("", states=version(1, "3.16.1") + version(2, "3.19.0")))
+    assert "- MIXED-VERSION partition with quorum\n" in show(
+        two_nodes("", states=version(1, "3.16.1") + version(2, "3.19.0"))
+    )
     assert "- partition with quorum\n" in show(two_nodes("", states=version(1, "3.16.1") + version(2, "3.16.1")))
 
 
@@ -273,14 +298,21 @@ def test_sections_are_chosen_from_left_to_right() -> None:
     assert sections == {"times"}
 
 
-# ---- live --------------------------------------------------------------------------------------------------------------
-
-
 def fence(number: int, state: str, target: str = "node2") -> protocol.FenceRecord:
     return protocol.FenceRecord(
-        id=str(number), target=target, action="reboot", origin="node1", client="controller", executor="node1", device="fd", state=state,
-        reason="no power" if state == "failed" else "", cause="lost", began_at=NOW, ended_at=0 if state == "pending" else NOW + number,
-    )  # fmt: skip
+        id=str(number),
+        target=target,
+        action="reboot",
+        origin="node1",
+        client="controller",
+        executor="node1",
+        device="fd",
+        state=state,
+        reason="no power" if state == "failed" else "",
+        cause="lost",
+        began_at=NOW,
+        ended_at=0 if state == "pending" else NOW + number,
+    )
 
 
 def run(directory: Path, *args: str) -> str:
@@ -315,14 +347,33 @@ def test_the_later_of_two_fencings_within_one_second_is_first(tmp_path: Path) ->
     with FakeManager(str(tmp_path)) as manager:
         manager.fences = (fence(0, "failed"), fence(0, "success"), fence(0, "failed", "node1"))
         shown = etree.fromstring(run(tmp_path, "-m", "3", "--output-as=xml").encode()).findall(".//fence_event")
-    assert [(each.get("target"), each.get("status")) for each in shown] == [("node1", "failed"), ("node2", "success"), ("node2", "failed")]
+    assert [(each.get("target"), each.get("status")) for each in shown] == [
+        ("node1", "failed"),
+        ("node2", "success"),
+        ("node2", "failed"),
+    ]
 
 
 # of `node` in Pacemaker's nodes-2.24.rng to nodes-2.41.rng
 NODE_ATTRIBUTES = {
-    "name", "id", "online", "standby", "standby_onfail", "maintenance", "pending", "unclean", "health", "feature_set", "shutdown",
-    "expected_up", "is_dc", "resources_running", "type", "container_id", "id_as_resource",
-}  # fmt: skip
+    "name",
+    "id",
+    "online",
+    "standby",
+    "standby_onfail",
+    "maintenance",
+    "pending",
+    "unclean",
+    "health",
+    "feature_set",
+    "shutdown",
+    "expected_up",
+    "is_dc",
+    "resources_running",
+    "type",
+    "container_id",
+    "id_as_resource",
+}
 
 
 def test_nodes_have_only_the_attributes_of_pacemakers_schema(tmp_path: Path) -> None:
@@ -330,24 +381,37 @@ def test_nodes_have_only_the_attributes_of_pacemakers_schema(tmp_path: Path) -> 
         nodes = etree.fromstring(run(tmp_path, "--output-as=xml", "--show-detail").encode()).findall("nodes/node")
     assert len(nodes) == 2
     others = {str(name) for node in nodes for name in node.attrib} - NODE_ATTRIBUTES
-    assert not others, "pcs would refuse the whole document: put them into the JSON (src/quorate/tools/monitor/json.py) instead"
+    assert not others, (
+        "pcs would refuse the whole document: put them into the JSON (src/quorate/tools/monitor/json.py) instead"
+    )
 
 
 def test_a_fencing_for_a_failed_resource_names_it_for_a_day(tmp_path: Path) -> None:
     cause = "db could not be stopped there (exit code 1; umount: /data: target is busy)"
     began = int(time.time()) - 600
-    off, waits = (msgspec.structs.replace(fence(number, state), cause=cause, began_at=began, ended_at=ended)
-                  for number, state, ended in ((1, "success", began + 5), (2, "pending", 0)))  # fmt: skip
+    off, waits = (
+        msgspec.structs.replace(fence(number, state), cause=cause, began_at=began, ended_at=ended)
+        for number, state, ended in ((1, "success", began + 5), (2, "pending", 0))
+    )
     with FakeManager(str(tmp_path)) as manager:
         manager.fences = (off, waits, fence(3, "failed"))
         out = run(tmp_path, "-1")
-        assert f"Fencing History:\n  * reboot of node2 by node1 for controller@node1 successful at {words.iso(began + 5)}: {cause}\n" in out
-        assert f"  * reboot of node2 for controller@node1 pending: {cause}\n" in out and "(no power)" in out and "lost" not in out
+        assert (
+            f"Fencing History:\n  * reboot of node2 by node1 for controller@node1 successful at {words.iso(began + 5)}: {cause}\n"
+            in out
+        )
+        assert (
+            f"  * reboot of node2 for controller@node1 pending: {cause}\n" in out
+            and "(no power)" in out
+            and "lost" not in out
+        )
         assert f"completed='{words.iso(began + 5)}', cause='{cause}'" in run(tmp_path, "-1", "--show-detail")
         events = etree.fromstring(run(tmp_path, "--output-as=xml").encode()).iter("fence_event")
         assert sorted((each.get("status"), each.get("exit-reason")) for each in events) == [
-            ("failed", "no power"), ("pending", cause), ("success", cause),
-        ]  # fmt: skip
+            ("failed", "no power"),
+            ("pending", cause),
+            ("success", cause),
+        ]
         manager.fences = (msgspec.structs.replace(off, ended_at=began - 25 * 3600),)
         assert "Fencing History" not in run(tmp_path, "-1") and cause in run(tmp_path, "-1", "-m")
 
@@ -371,7 +435,10 @@ def test_a_ticket_that_is_lost_shows_on_its_resources(tmp_path: Path) -> None:
     ticket = '<rsc_ticket id="t" rsc="r1" ticket="T" loss-policy="freeze"/>'
     states = state(1, lrm("1", ("r1", history("r1")))) + state(2)
     shown = offline(tmp_path / "cib.xml", two_nodes(dummy, states=states, constraints=ticket), "--output-as=xml")
-    assert 'blocked="true" managed="false"' in shown and '<resources_configured number="1" disabled="0" blocked="0"/>' in shown
+    assert (
+        'blocked="true" managed="false"' in shown
+        and '<resources_configured number="1" disabled="0" blocked="0"/>' in shown
+    )
 
 
 def test_a_group_in_a_clone_is_shown_whole_when_it_is_asked_for(tmp_path: Path) -> None:
@@ -400,7 +467,9 @@ def test_failures_of_a_node_that_is_away_are_not_listed(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("words", [("--web-cgi",), ("--output-as=html", "--html-cgi")])
-def test_a_page_for_a_web_server_is_made_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, words: tuple[str, ...]) -> None:
+def test_a_page_for_a_web_server_is_made_once(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, words: tuple[str, ...]
+) -> None:
     monkeypatch.setattr(crm_mon, "_again", lambda *_: pytest.fail("it would never end"))
     with FakeManager(str(tmp_path)):
         call, out, _ = captured("crm_mon", *words, environ={"QUORATE_RUN": str(tmp_path)})

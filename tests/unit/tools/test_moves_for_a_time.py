@@ -17,16 +17,26 @@ LATER = 1_800_000_100
 def planned(shell: Shell, now: int) -> set[tuple[str, str | None]]:
     """What happens to the replicas in time. The scores for a promotion are equal."""
     root = etree.fromstring(shell.path.read_bytes())
-    options = '<cluster_property_set id="o"><nvpair id="o-1" name="stonith-enabled" value="false"/></cluster_property_set>'
+    options = (
+        '<cluster_property_set id="o"><nvpair id="o-1" name="stonith-enabled" value="false"/></cluster_property_set>'
+    )
     root.find("configuration/crm_config").append(etree.fromstring(options))
     for number in ("1", "2"):
         state = root.find(f"status/node_state[@id='{number}']")
-        state.append(etree.fromstring(
-            f'<transient_attributes id="{number}"><instance_attributes id="t{number}"><nvpair id="p{number}" name="master-r4" value="5"/>'
-            "</instance_attributes></transient_attributes>"))
+        state.append(
+            etree.fromstring(
+                f'<transient_attributes id="{number}"><instance_attributes id="t{number}"><nvpair '
+                f'id="p{number}" name="master-r4" value="5"/>'
+                "</instance_attributes></transient_attributes>"
+            )
+        )
     graph = schedule(root, now).graph
     actions = [action for synapse in graph.synapses for action in synapse.actions]
-    return {(action.operation, action.node) for action in actions if (action.resource or "").startswith("r4") and action.node}
+    return {
+        (action.operation, action.node)
+        for action in actions
+        if (action.resource or "").startswith("r4") and action.node
+    }
 
 
 @pytest.mark.parametrize("lifetime", [[], ["--lifetime", "PT1H"]], ids=["for ever", "for a time"])

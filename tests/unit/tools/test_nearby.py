@@ -34,9 +34,7 @@ CIB = (
     + f'<clone id="clone">{primitive("member")}</clone>'
     + primitive("far", agent="ocf:pacemaker:remote")
     + primitive("borrows", '<meta_attributes id-ref="shared"/>')
-    + primitive(
-        "lends", '<meta_attributes id="shared"><nvpair id="s" name="priority" value="7"/></meta_attributes>'
-    )
+    + primitive("lends", '<meta_attributes id="shared"><nvpair id="s" name="priority" value="7"/></meta_attributes>')
     + "</resources><constraints/></configuration><status>"
     + state(1, {"single": "Dummy", "first": "Dummy", "member": "Dummy", "far": "remote"})
     + state(2, {"member": "Dummy", "second": "Dummy"})

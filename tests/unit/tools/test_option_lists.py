@@ -22,7 +22,9 @@ def listed(command: str, *args: str) -> str:
 
 
 @pytest.mark.parametrize(("command", "kind", "agent", "option"), LISTS)
-def test_the_xml_describes_every_option_as_metadata_of_an_agent(command: str, kind: str, agent: str, option: str) -> None:
+def test_the_xml_describes_every_option_as_metadata_of_an_agent(
+    command: str, kind: str, agent: str, option: str
+) -> None:
     root = etree.fromstring(listed(command, "--list-options", kind, "--output-as", "xml"))
     holder = root.find("resource-agent")
     assert holder is not None and holder.get("name") == agent and holder.findtext("version") == "1.1"
@@ -49,7 +51,10 @@ def test_clones_have_options_that_primitives_have_not() -> None:
 
 
 def test_advanced_options_are_told_when_asked_for() -> None:
-    short, long = listed("crm_attribute", "--list-options=cluster"), listed("crm_attribute", "--list-options=cluster", "--all")
+    short, long = (
+        listed("crm_attribute", "--list-options=cluster"),
+        listed("crm_attribute", "--list-options=cluster", "--all"),
+    )
     assert '    * Possible values: duration (default: "20s")\n' in short
     assert '"stop" (default), "freeze"' in short
     assert "stonith-enabled" not in short

@@ -16,7 +16,9 @@ from .test_bad_input import A, a_with, option, two_nodes, verify
 
 
 def attribute(path: Path, name: str, value: str) -> tuple[int, str]:
-    call, _, err = captured("crm_attribute", "-t", "crm_config", "-n", name, "-v", value, environ={"CIB_file": str(path)})
+    call, _, err = captured(
+        "crm_attribute", "-t", "crm_config", "-n", name, "-v", value, environ={"CIB_file": str(path)}
+    )
     return execute(call), err.getvalue()
 
 
@@ -27,7 +29,9 @@ def path(tmp_path: Path) -> Path:
     return found
 
 
-@pytest.mark.parametrize(("name", "value"), [("stonith-enabled", "ture"), ("no-quorum-policy", "frezee"), ("dc-deadtime", "soon")])
+@pytest.mark.parametrize(
+    ("name", "value"), [("stonith-enabled", "ture"), ("no-quorum-policy", "frezee"), ("dc-deadtime", "soon")]
+)
 def test_crm_attribute_sets_what_is_no_value_and_says_what_counts(path: Path, name: str, value: str) -> None:
     code, told = attribute(path, name, value)
     assert code == 0 and f"{name}='{value}'" in told and "the default" in told
@@ -52,7 +56,11 @@ def test_names_without_a_reader_are_set_with_a_warning(path: Path) -> None:
     [
         ("is-managed", "ture", "is-managed='ture': must be true or false; it counts as false"),
         ("maintenance", "yse", "maintenance='yse': must be true or false; it counts as false"),
-        ("multiple-active", "dance", "must be one of block, stop_only, stop_start, stop_unexpected; it counts as stop_start"),
+        (
+            "multiple-active",
+            "dance",
+            "must be one of block, stop_only, stop_start, stop_unexpected; it counts as stop_start",
+        ),
     ],
 )
 def test_crm_verify_names_a_misspelt_meta_attribute(name: str, value: str, told: str) -> None:
@@ -66,14 +74,21 @@ def test_crm_mon_says_it_on_top(tmp_path: Path) -> None:
         manager.cib = Cib.parse(two_nodes(resources, options=option("no-quorum-policy", "frezee")).encode())
         call, out, _ = captured("crm_mon", "-1", environ={"QUORATE_RUN": str(tmp_path), "TZ": "UTC"})
         assert execute(call) == 0
-    shown = [line for line in out.getvalue().splitlines() if "NOT A VALID VALUE" in line]  # what is down stands above it
+    shown = [
+        line for line in out.getvalue().splitlines() if "NOT A VALID VALUE" in line
+    ]  # what is down stands above it
     assert shown[0].startswith("!! NOT A VALID VALUE: no-quorum-policy='frezee'") and "default stop holds" in shown[0]
     assert shown[1] == "!! NOT A VALID VALUE: resource a: is-managed='ture': must be true or false; it counts as false"
 
 
 @pytest.mark.parametrize(
     ("words", "told"),
-    [("stonith-enabled", "false"), ("-t symmetric-cluster", "true"), ("-t maintenance-mode", "false"), ("cluster-ipc-limit", "500")],
+    [
+        ("stonith-enabled", "false"),
+        ("-t symmetric-cluster", "true"),
+        ("-t maintenance-mode", "false"),
+        ("cluster-ipc-limit", "500"),
+    ],
 )
 def test_the_shell_prints_an_option_with_its_default(path: Path, words: str, told: str) -> None:
     call, out, _ = captured("crm", "configure", "get-property", *words.split(), environ={"CIB_file": str(path)})
@@ -114,7 +129,10 @@ def test_a_misspelt_option_gets_a_suggestion(path: Path) -> None:
 @pytest.mark.parametrize(
     ("words", "told"),
     [
-        ("crm_resource -r a --meta -p resource-stickyness -v 5", "'resource-stickyness' is not known; did you mean 'resource-stickiness'?"),
+        (
+            "crm_resource -r a --meta -p resource-stickyness -v 5",
+            "'resource-stickyness' is not known; did you mean 'resource-stickiness'?",
+        ),
         ("crm_resource -r a --meta -p resource-stickiness -v 1.000", "resource-stickiness='1.000' counts as 1:"),
         ("crm_resource -r a --meta -p my-own -v 1.000", ""),
         ("crm_attribute -t rsc_defaults -n migration-treshold -v 5", "did you mean 'migration-threshold'?"),

@@ -19,8 +19,12 @@ FILES = pages.files()
 
 def test_every_command_has_a_page_and_completions() -> None:
     for name in (*COMMANDS, "quorate"):
-        for path in (f"man/man8/{name}.8", f"bash-completion/completions/{name}", f"zsh/site-functions/_{name}",
-                     f"fish/vendor_completions.d/{name}.fish"):  # fmt: skip
+        for path in (
+            f"man/man8/{name}.8",
+            f"bash-completion/completions/{name}",
+            f"zsh/site-functions/_{name}",
+            f"fish/vendor_completions.d/{name}.fish",
+        ):
             assert path in FILES
     assert len(FILES) == 4 * (len(COMMANDS) + 1)
 
@@ -48,8 +52,12 @@ def test_every_option_of_a_table_is_in_all_of_them() -> None:
 
 
 def test_the_shell_has_every_level_and_command_and_quorate_every_subcommand() -> None:
-    texts = [FILES["man/man8/crm.8"].replace("\\-", "-"), FILES["bash-completion/completions/crm"], FILES["zsh/site-functions/_crm"],
-             FILES["fish/vendor_completions.d/crm.fish"]]  # fmt: skip
+    texts = [
+        FILES["man/man8/crm.8"].replace("\\-", "-"),
+        FILES["bash-completion/completions/crm"],
+        FILES["zsh/site-functions/_crm"],
+        FILES["fish/vendor_completions.d/crm.fish"],
+    ]
     for name in levels.top_levels():
         for command in levels.level(name).commands:
             if not command.hidden:

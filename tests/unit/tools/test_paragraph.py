@@ -6,13 +6,18 @@ import pytest
 
 from quorate.tools.terminal import paragraph
 
-TEXT = "To do: Look who has the port (`ss -ulpn 'sport = :5405'` shows it), stop it; or choose another port on all nodes."
+TEXT = (
+    "To do: Look who has the port (`ss -ulpn 'sport = :5405'` shows it), stop it; or choose another port on all nodes."
+)
 
 
 def test_a_command_that_has_no_marks_is_named() -> None:
     text = "To do: Start it; or, if its power is off for certain, say so: stonith_admin --confirm n2:"
     for width in range(10, 100):
-        assert any("stonith_admin --confirm n2:" in line for line in paragraph(text, width, commands=["stonith_admin --confirm n2"]))
+        assert any(
+            "stonith_admin --confirm n2:" in line
+            for line in paragraph(text, width, commands=["stonith_admin --confirm n2"])
+        )
 
 
 @pytest.mark.parametrize("width", range(10, 120))

@@ -35,7 +35,9 @@ def test_a_node_whose_answer_was_lost_is_asked_again_for_the_same() -> None:
 
 
 def test_the_answer_of_this_node_can_be_lost_too() -> None:
-    answers: Iterator[CommandFailed | PeerAnswers] = iter([CommandFailed(Exit.PROTOCOL, "lost"), PeerAnswers(answers={"n1": KEPT})])
+    answers: Iterator[CommandFailed | PeerAnswers] = iter(
+        [CommandFailed(Exit.PROTOCOL, "lost"), PeerAnswers(answers={"n1": KEPT})]
+    )
 
     def ask(*_: object) -> PeerAnswers:
         answer = next(answers)

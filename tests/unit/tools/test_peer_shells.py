@@ -20,7 +20,13 @@ def test_a_file_is_changed_in_place_so_that_an_open_descriptor_sees_it(tmp_path:
     with open(path) as reader:
         for word in ("a-long-value-that-is-cut-off-again", "b"):
             call, out, err = captured(
-                "crm_attribute", "-n", "cluster-name", "-v", word, environ={"CIB_file": str(path), "TZ": "UTC"}, cwd=str(tmp_path)
+                "crm_attribute",
+                "-n",
+                "cluster-name",
+                "-v",
+                word,
+                environ={"CIB_file": str(path), "TZ": "UTC"},
+                cwd=str(tmp_path),
             )
             assert cli.execute(call) == 0, (out.getvalue(), err.getvalue())
             reader.seek(0)

@@ -24,7 +24,9 @@ def wrong(command: str) -> str:
 def test_every_printed_command_is_one() -> None:
     found = printed()
     assert len({each.text for each in found}) > 120  # the search finds them
-    assert [f"{each.place}: `{each.text}`: {why}" for each in found if each.text not in NAMED and (why := wrong(each.text))] == []
+    assert [
+        f"{each.place}: `{each.text}`: {why}" for each in found if each.text not in NAMED and (why := wrong(each.text))
+    ] == []
 
 
 def test_every_documented_command_is_one() -> None:
@@ -41,9 +43,19 @@ def test_a_takeover_takes_its_words_in_either_order(words: list[str]) -> None:
     assert takeover.make_context("takeover", words).params["said"] == ("now", "n2")
 
 
-@pytest.mark.parametrize("command", [
-    "quorate takeover now|no n2", "quorate takeover n2 soon", "quorate nodes", "crm configure commit force", "crm resource moove a",
-    "crm configure property $id=x a=b", "crm configure property a", "crm_resource --moove", "quorate node remove",
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "command",
+    [
+        "quorate takeover now|no n2",
+        "quorate takeover n2 soon",
+        "quorate nodes",
+        "crm configure commit force",
+        "crm resource moove a",
+        "crm configure property $id=x a=b",
+        "crm configure property a",
+        "crm_resource --moove",
+        "quorate node remove",
+    ],
+)
 def test_what_would_not_work_is_seen(command: str) -> None:
     assert wrong(command)

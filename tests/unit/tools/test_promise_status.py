@@ -21,7 +21,10 @@ PAUSE = "; no watchdog protects a paused virtual machine"
 
 
 def entries(*promises: Promise) -> tuple[NodePromise, ...]:
-    return tuple(NodePromise(node=f"n{n}", promise=each, failover_ms=9_570, is_assumed=False) for n, each in enumerate(promises, 1))
+    return tuple(
+        NodePromise(node=f"n{n}", promise=each, failover_ms=9_570, is_assumed=False)
+        for n, each in enumerate(promises, 1)
+    )
 
 
 def lines(*promises: Promise) -> list[str]:
@@ -30,7 +33,9 @@ def lines(*promises: Promise) -> list[str]:
 
 def test_equal_promises_take_one_line() -> None:
     assert lines(AUTOMATIC, AUTOMATIC) == [f"each node {RESET}{PAUSE}"]
-    assert lines(Promise(reason="freeze"), Promise(reason="freeze")) == ["each node does not self-fence (no-quorum-policy=freeze)"]
+    assert lines(Promise(reason="freeze"), Promise(reason="freeze")) == [
+        "each node does not self-fence (no-quorum-policy=freeze)"
+    ]
     assert lines() == []
 
 
@@ -40,7 +45,10 @@ def test_different_promises_name_their_nodes() -> None:
 
 
 def test_a_watchdog_that_is_a_fence_device_resets_an_idle_node_too() -> None:
-    assert "even without a service" in lines(Promise(off_ms=9_000, has_watchdog=True, resets_when_idle=True, reason="watchdog-timeout"))[0]
+    assert (
+        "even without a service"
+        in lines(Promise(off_ms=9_000, has_watchdog=True, resets_when_idle=True, reason="watchdog-timeout"))[0]
+    )
 
 
 def test_quorate_status_shows_them_as_text_and_json() -> None:
@@ -48,7 +56,11 @@ def test_quorate_status_shows_them_as_text_and_json() -> None:
     assert f"\nPromise:  each node {RESET}" in overview.describe(reply)
     assert "Promise" not in overview.describe(StatusReply(serial=1))
     data = json.loads(overview.as_json(reply))
-    assert (data["promises"][0]["promise"]["off_ms"], data["renewal_gap_ms"], len(data["self_fencing"])) == (7_000, 2_000, 1)
+    assert (data["promises"][0]["promise"]["off_ms"], data["renewal_gap_ms"], len(data["self_fencing"])) == (
+        7_000,
+        2_000,
+        1,
+    )
 
 
 def test_crm_mon_adds_one_line_and_leaves_its_xml_alone(tmp_path: Path) -> None:
@@ -58,7 +70,10 @@ def test_crm_mon_adds_one_line_and_leaves_its_xml_alone(tmp_path: Path) -> None:
         added = [line for line in run(tmp_path, "-1").splitlines() if line not in plain and "Last updated" not in line]
         assert added == [f"  * Self-fencing: each node {RESET}{PAUSE}"]
         assert "watchdog if" not in run(tmp_path, "--output-as=xml")
-        assert [entry["node"] for entry in json.loads(run(tmp_path, "-1", "--output-as=json"))["promises"]] == ["n1", "n2"]
+        assert [entry["node"] for entry in json.loads(run(tmp_path, "-1", "--output-as=json"))["promises"]] == [
+            "n1",
+            "n2",
+        ]
 
 
 def test_a_restricted_user_learns_no_hidden_node_from_the_promises() -> None:
@@ -71,7 +86,9 @@ def test_the_banner_says_whether_a_promise_replaces_fencing() -> None:
         node = ManagerRig("n1", **settings)
         node.form()
         xml = b'<crm_config><cluster_property_set id="o"><nvpair id="s" name="stonith-enabled" value="false"/></cluster_property_set>'
-        change = CibChange(serial=1, request="r", kind="modify", section="crm_config", xml=xml + b"</crm_config>", allow_create=True)
+        change = CibChange(
+            serial=1, request="r", kind="modify", section="crm_config", xml=xml + b"</crm_config>", allow_create=True
+        )
         assert node.ask(change).rc == 0
         return {said.code for said in node.ask(StatusQuery(serial=2)).sentences if said.code.endswith("fencing-off")}
 

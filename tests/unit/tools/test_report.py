@@ -60,17 +60,23 @@ def test_secrets_are_hidden_by_their_names() -> None:
         ("bypass the cluster", "bypass the cluster"),
         ("Pass phrase: hush", "Pass phrase: ******"),
         ("accessKeyId=hush vaultToken: hush", "accessKeyId=****** vaultToken: ******"),
-        ("fence_x --password hush --ip 10.0.0.1 --token=hush", "fence_x --password ****** --ip 10.0.0.1 --token=******"),
+        (
+            "fence_x --password hush --ip 10.0.0.1 --token=hush",
+            "fence_x --password ****** --ip 10.0.0.1 --token=******",
+        ),
         ("{'passwd': 'hu\\'sh', 'ip': '10.0.0.1'}", "{'passwd': ******, 'ip': '10.0.0.1'}"),
         (r'"{\"api_key\": \"hush hush\", \"ip\": 1}"', r'"{\"api_key\": ******, \"ip\": 1}"'),
         ("(passwd=hu,sh;hush)", "(passwd=******)"),
         ("Authorization: Bearer hush", "Authorization: ******"),
         ('keys = ["hush", "hush"]', "keys = ******"),
         ('password = """hush\nhush"""', "password = ******"),
-        (r'<nvpair name=\"passwd\" value=\"hush\"/>', r'<nvpair name=\"passwd\" value=\"******\"/>'),
+        (r"<nvpair name=\"passwd\" value=\"hush\"/>", r"<nvpair name=\"passwd\" value=\"******\"/>"),
         ("<nvpair name='passwd' value='a>hush'/>", "<nvpair name='passwd' value=\"******\"/>"),
         ('<nvpair name="passwd" value="hus ...', '<nvpair name="passwd" value="******"'),
-        ("+ //nvpair[@id='f-instance_attributes-key']:  @value=hu sh", "+ //nvpair[@id='f-instance_attributes-key']:  @value=******"),
+        (
+            "+ //nvpair[@id='f-instance_attributes-key']:  @value=hu sh",
+            "+ //nvpair[@id='f-instance_attributes-key']:  @value=******",
+        ),
         ("a missing key:\n2026-11-21T11:00:00Z n1", "a missing key:\n2026-11-21T11:00:00Z n1"),
         ("passwd=lrm:// passwd=******", "passwd=lrm:// passwd=******"),
         ("n1 engine notice key-sends: All nodes", "n1 engine notice key-sends: All nodes"),
@@ -115,12 +121,17 @@ def test_a_masked_input_leads_to_the_same_decision(passwd: str) -> None:
     given = {"ip": "10.0.0.1", "passwd": "hush"}
     everything, public = parameters_digest(given), secure_digest(given, ["passwd"])
     digests = f'op-digest="{everything}" op-restart-digest="{everything}" op-secure-params=" passwd " op-secure-digest="{public}"'
-    pairs = "".join(f'<nvpair id="p-{name}" name="{name}" value="{value}"/>' for name, value in (given | {"passwd": passwd}).items())
+    pairs = "".join(
+        f'<nvpair id="p-{name}" name="{name}" value="{value}"/>' for name, value in (given | {"passwd": passwd}).items()
+    )
     resource = primitive("a", f'<instance_attributes id="i">{pairs}</instance_attributes>')
-    status = {1: history("a", ("start", 0, 0)).replace("operation=", f"{digests} operation="), 2: history("a", ("monitor", 0, 7))}
+    status = {
+        1: history("a", ("start", 0, 0)).replace("operation=", f"{digests} operation="),
+        2: history("a", ("monitor", 0, 7)),
+    }
     document = etree.tostring(live_cib(resource, nodes=2, status=status))
     masked = Masks().xml(document)
-    assert b"hush" not in masked and b"transition-key=\"1:1:0:u" in masked
+    assert b"hush" not in masked and b'transition-key="1:1:0:u' in masked
     assert (actions(etree.fromstring(document)) == set()) == (passwd == "hush")
     assert actions(etree.fromstring(masked)) == set()
 
@@ -161,7 +172,9 @@ def test_an_input_that_cannot_be_unpacked_is_named(tmp_path: Path) -> None:
     path = tmp_path / "state" / "pengine" / "pe-input-1.bz2"
     path.write_bytes(b"BZh9 no more")
     os.utime(path, (NOON - 3600, NOON - 3600))
-    found = material.collect(config, courier.Collect(since=NOON - 5400, until=NOON - 1800, parts=("pengine",)), cli.execute)
+    found = material.collect(
+        config, courier.Collect(since=NOON - 5400, until=NOON - 1800, parts=("pengine",)), cli.execute
+    )
     assert list(found) == ["pengine/pe-input-1.bz2.DAMAGED"]
 
 
@@ -171,21 +184,30 @@ def test_only_what_is_asked_for_is_collected(tmp_path: Path) -> None:
 
 
 def test_the_logs_of_all_nodes_are_merged_by_time() -> None:
-    lines = material.timeline({
-        "n2": "2026-11-21T11:00:00.200Z n2 a\n2026-11-21T11:00:01+01:00 n2 an hour earlier\n",
-        "n1": "2026-11-21T11:00:00.100Z n1 b\nits second line\n2026-11-21T11:00:00.200Z n1 c\n",
-    })  # fmt: skip
+    lines = material.timeline(
+        {
+            "n2": "2026-11-21T11:00:00.200Z n2 a\n2026-11-21T11:00:01+01:00 n2 an hour earlier\n",
+            "n1": "2026-11-21T11:00:00.100Z n1 b\nits second line\n2026-11-21T11:00:00.200Z n1 c\n",
+        }
+    )
     assert [line for _, _, line in lines] == [
-        "2026-11-21T11:00:01+01:00 n2 an hour earlier", "2026-11-21T11:00:00.100Z n1 b", "its second line",
-        "2026-11-21T11:00:00.200Z n1 c", "2026-11-21T11:00:00.200Z n2 a",
-    ]  # fmt: skip
+        "2026-11-21T11:00:01+01:00 n2 an hour earlier",
+        "2026-11-21T11:00:00.100Z n1 b",
+        "its second line",
+        "2026-11-21T11:00:00.200Z n1 c",
+        "2026-11-21T11:00:00.200Z n2 a",
+    ]
 
 
 def test_differences_between_nodes_and_what_is_missing_stand_out() -> None:
     files = crm_report.assemble(
-        {"n1": {"cib.xml": b"<a/>", "log.txt": LOG.encode()}, "n2": {"cib.xml": b"<b/>"}}, {"n3": "it is not up"},
-        since=0, until=NOON, made_on="n1", patterns=["stopping"],
-    )  # fmt: skip
+        {"n1": {"cib.xml": b"<a/>", "log.txt": LOG.encode()}, "n2": {"cib.xml": b"<b/>"}},
+        {"n3": "it is not up"},
+        since=0,
+        until=NOON,
+        made_on="n1",
+        patterns=["stopping"],
+    )
     analysis = files["analysis.txt"].decode()
     assert "n3 sent nothing: it is not up" in analysis and "cib.xml differs: n1 | n2" in analysis
     assert "agent-failed" in analysis and "stopping" in analysis and "started" not in analysis

@@ -38,7 +38,10 @@ def run(path: Path, *args: str) -> tuple[int, str, str]:
 
 def test_attributes_of_the_element_itself(path: Path) -> None:
     element = ("-r", "a", "--element")
-    assert run(path, *element, "-p", "description", "-v", "the <first>")[:2] == (0, "Set attribute: name=description value=the <first>\n")
+    assert run(path, *element, "-p", "description", "-v", "the <first>")[:2] == (
+        0,
+        "Set attribute: name=description value=the <first>\n",
+    )
     assert run(path, *element, "-g", "description")[1] == "the <first>\n"
     assert run(path, *element, "-d", "description")[:2] == (0, "Deleted attribute: description\n")
     assert run(path, *element, "-d", "description")[:2] == (0, "")
@@ -64,9 +67,15 @@ def test_a_single_instance_cannot_be_moved_or_restarted(path: Path, action: tupl
 
 def test_a_loop_of_colocations_is_shown_where_it_closes(path: Path) -> None:
     assert run(path, "--stack", "-r", "a")[1].splitlines() == [
-        "Resources colocated with a:", "  * b (score=5, id=ba)", "    * Resources colocated with b:", "      * a (id=ab - loop)",
-        "Resources a is colocated with:", "  * b (score=5, id=ab)", "    * Resources b is colocated with:", "      * a (id=ba - loop)",
-    ]  # fmt: skip
+        "Resources colocated with a:",
+        "  * b (score=5, id=ba)",
+        "    * Resources colocated with b:",
+        "      * a (id=ab - loop)",
+        "Resources a is colocated with:",
+        "  * b (score=5, id=ab)",
+        "    * Resources b is colocated with:",
+        "      * a (id=ba - loop)",
+    ]
     assert "loop" not in run(path, "--constraints", "-r", "a")[1]
 
 

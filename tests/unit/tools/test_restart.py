@@ -44,7 +44,9 @@ class Busy(FakeManager):
     def _work(self, request: protocol.Request) -> protocol.Answer:
         if isinstance(request, protocol.WaitIdle):
             self.waited.set()
-            return protocol.Reply(serial=request.serial, rc=0 if self.idle else 124, message="the cluster is not idle yet")
+            return protocol.Reply(
+                serial=request.serial, rc=0 if self.idle else 124, message="the cluster is not idle yet"
+            )
         answer = super()._work(request)
         if isinstance(request, protocol.CibChange) and not self.stuck:
             history = self.cib.root.find(".//lrm_resource")
@@ -69,10 +71,14 @@ def test_a_clones_primitive_is_all_of_its_instances() -> None:
         "</lrm_resource></lrm_resources></lrm></node_state>"
         for n, done in ((1, "stop"), (2, "start"))
     )
-    ws = unpack(etree.fromstring(
-        '<cib have-quorum="1"><configuration><crm_config/><nodes><node id="1" uname="n1"/><node id="2" uname="n2"/></nodes><resources>'
-        '<clone id="c"><primitive id="web" class="ocf" provider="pacemaker" type="Dummy"/></clone></resources><constraints/>'
-        f"</configuration><status>{status}</status></cib>"), 0)  # fmt: skip
+    ws = unpack(
+        etree.fromstring(
+            '<cib have-quorum="1"><configuration><crm_config/><nodes><node id="1" uname="n1"/><node id="2" uname="n2"/></nodes><resources>'
+            '<clone id="c"><primitive id="web" class="ocf" provider="pacemaker" type="Dummy"/></clone></resources><constraints/>'
+            f"</configuration><status>{status}</status></cib>"
+        ),
+        0,
+    )
     for name in ("web", "web:0", "web:1", "c"):
         assert resources.active(ws, name) == (1, 0) and [node.name for node in resources.where(ws, name)] == ["n2"]
 
@@ -119,7 +125,9 @@ def test_what_does_not_stop_is_told_and_is_no_success(tmp_path: Path, idle: bool
 def test_whoever_ends_it_finds_the_resource_as_it_was(tmp_path: Path, number: signal.Signals) -> None:
     with Busy(str(tmp_path), stuck=True) as manager:
         words = [sys.executable, "-m", "quorate.tools.cli", "crm_resource", "--restart", "-r", "web"]
-        heeds = partial(signal.signal, number, signal.SIG_DFL)  # whoever runs the tests in the background may have it ignored
+        heeds = partial(
+            signal.signal, number, signal.SIG_DFL
+        )  # whoever runs the tests in the background may have it ignored
         with subprocess.Popen(words, env={**os.environ, "QUORATE_RUN": manager.directory}, preexec_fn=heeds) as command:
             try:
                 assert manager.waited.wait(60) and manager.role == "Stopped"

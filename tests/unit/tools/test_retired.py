@@ -12,12 +12,17 @@ from tests import build
 from tests.build import meta, op, operations, primitive
 
 
-def one_node(*, options: str = "", node: str = "", inside: str = "", constraints: str = "", schema: str = "pacemaker-3.9") -> str:
+def one_node(
+    *, options: str = "", node: str = "", inside: str = "", constraints: str = "", schema: str = "pacemaker-3.9"
+) -> str:
     """With the resources `a` and `b`. `node`: more attributes of the node. `inside`: what `a` contains."""
     return build.cib_xml(
-        primitive("a", inside) + primitive("b"), constraints, options=build.nvpairs("f", {"stonith-enabled": "false"}) + options,
-        nodes=f'<node id="1" uname="n1"{node}/>', header=build.VALIDATED | {"validate-with": schema},
-    )  # fmt: skip
+        primitive("a", inside) + primitive("b"),
+        constraints,
+        options=build.nvpairs("f", {"stonith-enabled": "false"}) + options,
+        nodes=f'<node id="1" uname="n1"{node}/>',
+        header=build.VALIDATED | {"validate-with": schema},
+    )
 
 
 def option(name: str, value: str) -> str:

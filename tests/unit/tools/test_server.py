@@ -69,7 +69,13 @@ def run(server: Server, *args: str, stdin: bytes = b"", name: str = "crm_node") 
     environ = {**os.environ, "QUORATE_RUN": server.directory}
     environ.pop("CIB_file", None)
     return subprocess.run(
-        [str(link), *args], input=stdin, capture_output=True, env=environ, check=False, cwd=server.directory, timeout=PATIENCE_SECONDS
+        [str(link), *args],
+        input=stdin,
+        capture_output=True,
+        env=environ,
+        check=False,
+        cwd=server.directory,
+        timeout=PATIENCE_SECONDS,
     )
 
 
@@ -81,7 +87,13 @@ def test_arguments_directory_output_and_code_pass_through(server: Server) -> Non
 
 
 def test_both_clients_tell_the_same(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
-    for name, value in {"OCF_RESKEY_x": "a=b\nc", "LC_ALL": "no_SUCH.locale", "QUORATE_Q": "'ü\\", "TZ": "", "PATHS": "/"}.items():
+    for name, value in {
+        "OCF_RESKEY_x": "a=b\nc",
+        "LC_ALL": "no_SUCH.locale",
+        "QUORATE_Q": "'ü\\",
+        "TZ": "",
+        "PATHS": "/",
+    }.items():
         monkeypatch.setenv(name, value)
     told = []
     for is_plain in (False, True):
@@ -92,30 +104,48 @@ def test_both_clients_tell_the_same(server: Server, monkeypatch: pytest.MonkeyPa
     assert told[0] == told[1] and "no_SUCH" in told[0] and "PLAIN" not in told[0] and "PATHS" not in told[0]
 
 
-@pytest.mark.parametrize("line", ['run_dir = "{}"', "run_dir='{}'  # here", "\ufeffrun_dir = '{}'\r", 'run_dirs = "/x"\n run_dir="{}"'])
-def test_the_configuration_says_where_the_server_is(server: Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, line: str) -> None:
+@pytest.mark.parametrize(
+    "line", ['run_dir = "{}"', "run_dir='{}'  # here", "\ufeffrun_dir = '{}'\r", 'run_dirs = "/x"\n run_dir="{}"']
+)
+def test_the_configuration_says_where_the_server_is(
+    server: Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, line: str
+) -> None:
     file = tmp_path / "quorate.toml"
     file.write_text(f"# a comment\n{line.format(server.directory)}\nnode = 'a'\n", newline="")
     monkeypatch.setenv("QUORATE_CONFIG", str(file))
     link = tmp_path / "crm_mon"
     link.symlink_to(CLIENT)
     monkeypatch.delenv("QUORATE_RUN", raising=False)
-    assert subprocess.run([link, "-1"], capture_output=True, check=False, timeout=PATIENCE_SECONDS).stdout == b"crm_mon -1\n"
+    assert (
+        subprocess.run([link, "-1"], capture_output=True, check=False, timeout=PATIENCE_SECONDS).stdout
+        == b"crm_mon -1\n"
+    )
 
 
 def run_line(server: Server, line: str, **more: str) -> subprocess.CompletedProcess[bytes]:
     """`$0` in this line of shell is the client."""
     link = Path(server.directory) / "crm_node"
     link.symlink_to(CLIENT)
-    environ = {**os.environ, "QUORATE_RUN": server.directory, "PYTHONPATH": os.pathsep.join(p for p in sys.path if p), **more}
+    environ = {
+        **os.environ,
+        "QUORATE_RUN": server.directory,
+        "PYTHONPATH": os.pathsep.join(p for p in sys.path if p),
+        **more,
+    }
     return subprocess.run(
-        ["sh", "-c", line, str(link)], stdin=subprocess.DEVNULL, capture_output=True, env=environ, check=False, cwd=server.directory,
+        ["sh", "-c", line, str(link)],
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        env=environ,
+        check=False,
+        cwd=server.directory,
         timeout=PATIENCE_SECONDS,
-    )  # fmt: skip
+    )
 
 
 @pytest.mark.parametrize(
-    ("closed", "output"), [("<&-", b"crm_node -p\n"), (">&-", b""), ("2>&-", b"crm_node -p\n"), ("<&- >&-", b""), ("<&- >&- 2>&-", b"")]
+    ("closed", "output"),
+    [("<&-", b"crm_node -p\n"), (">&-", b""), ("2>&-", b"crm_node -p\n"), ("<&- >&-", b""), ("<&- >&- 2>&-", b"")],
 )
 def test_a_closed_stream_is_an_empty_one(server: Server, closed: str, output: bytes) -> None:
     """Else the connection to the server takes its number."""
@@ -135,9 +165,13 @@ def test_input_that_cannot_be_read_to_its_end_is_not_used(server: Server) -> Non
     os.set_blocking(reader, False)
     os.write(writer, b"half")
     result = subprocess.run(
-        [link, "-p"], stdin=reader, capture_output=True, env={**os.environ, "QUORATE_RUN": server.directory}, check=False,
+        [link, "-p"],
+        stdin=reader,
+        capture_output=True,
+        env={**os.environ, "QUORATE_RUN": server.directory},
+        check=False,
         timeout=PATIENCE_SECONDS,
-    )  # fmt: skip
+    )
     os.close(reader)
     os.close(writer)
     assert (result.returncode, result.stdout) == (102, b"crm_node -p\n")
@@ -149,9 +183,11 @@ def test_who_ignores_ctrl_c_is_not_ended_by_it(server: Server) -> None:
     link = Path(server.directory) / "crm_node"
     link.symlink_to(CLIENT)
     with subprocess.Popen(
-        ["sh", "-c", 'trap "" INT; exec "$0" -p', link], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+        ["sh", "-c", 'trap "" INT; exec "$0" -p', link],
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
         env={**os.environ, "QUORATE_RUN": server.directory},
-    ) as caller:  # fmt: skip
+    ) as caller:
         assert caller.stdin is not None and caller.stdout is not None
         assert caller.stdout.readline() == b"crm_node -p\n"
         caller.send_signal(signal.SIGINT)
@@ -169,7 +205,9 @@ def test_the_directory_of_the_caller_may_be_gone(server: Server, is_served: bool
         assert (result.returncode, b"Traceback" in result.stderr) == (102, False)
 
 
-def test_after_an_upgrade_callers_run_the_new_version(server: Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_after_an_upgrade_callers_run_the_new_version(
+    server: Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """What the server would import for a command is of another version than what it has."""
     python = tmp_path / "python"
     python.write_text('#!/bin/sh\necho "new version: $*"\n')
@@ -262,7 +300,11 @@ def test_without_a_server_the_whole_program_runs(tmp_path: Path) -> None:
     environ = {**os.environ, "QUORATE_RUN": str(tmp_path), "PYTHONPATH": os.pathsep.join(p for p in sys.path if p)}
     environ.pop("CIB_file", None)
     result = subprocess.run(
-        [str(CLIENT.parent / "crm_error"), "-X", "105"], capture_output=True, env=environ, check=False, timeout=PATIENCE_SECONDS
+        [str(CLIENT.parent / "crm_error"), "-X", "105"],
+        capture_output=True,
+        env=environ,
+        check=False,
+        timeout=PATIENCE_SECONDS,
     )
     assert result.stdout == b"No such object\n"
     result = subprocess.run(
@@ -367,7 +409,9 @@ def test_who_is_not_served_cannot_take_the_places_of_those_who_are(server: Serve
         "import os, socket, sys; os.setgroups([]); os.setgid(65534); os.setuid(65534)\n"
         "try:\n    socket.socket(socket.AF_UNIX).connect(sys.argv[1])\nexcept PermissionError:\n    print('refused')\n"
     )
-    done = subprocess.run([sys.executable, "-c", program, server.path], capture_output=True, text=True, timeout=PATIENCE_SECONDS)
+    done = subprocess.run(
+        [sys.executable, "-c", program, server.path], capture_output=True, text=True, timeout=PATIENCE_SECONDS
+    )
     assert done.stdout.strip() == "refused", done.stderr
     assert run(server, "-n").returncode == 7
 
@@ -407,8 +451,9 @@ def test_a_long_call_ends_with_its_caller(server_with_aside: Server) -> None:
     run(server_with_aside)  # makes the link
     with subprocess.Popen(
         [str(directory / "crm_node"), "--long", "--endless"],
-        env={**os.environ, "QUORATE_RUN": str(directory)}, stdout=subprocess.DEVNULL,
-    ) as caller:  # fmt: skip
+        env={**os.environ, "QUORATE_RUN": str(directory)},
+        stdout=subprocess.DEVNULL,
+    ) as caller:
         process = int((directory / "endless").read_text())  # waits for it
         watch = os.pidfd_open(process)
         caller.kill()

@@ -50,9 +50,12 @@ class Place:
 
     def crm(self, *words: str, stdin: bytes = b"") -> tuple[int, str, str]:
         environ = {
-            "CIB_file": str(self.path / "cib.xml"), "OCF_ROOT": str(self.path / "ocf"), "TZ": "UTC",
-            "QUORATE_CONFIG": str(self.path / "quorate.toml"), "PATH": os.environ["PATH"],
-        }  # fmt: skip
+            "CIB_file": str(self.path / "cib.xml"),
+            "OCF_ROOT": str(self.path / "ocf"),
+            "TZ": "UTC",
+            "QUORATE_CONFIG": str(self.path / "quorate.toml"),
+            "PATH": os.environ["PATH"],
+        }
         call, out, err = captured("crm", *words, environ=environ, stdin=stdin, cwd=str(self.path))
         return cli.execute(call), out.getvalue(), err.getvalue()
 

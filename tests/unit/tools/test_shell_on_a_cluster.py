@@ -74,7 +74,9 @@ def test_a_fail_count_is_set_to_nothing_but_0(manager: FakeManager) -> None:
 
 
 def test_options_of_crm_mon_are_taken(manager: FakeManager) -> None:
-    assert "Inactive" in crm(manager, "status", "--inactive")[1] or "Full List" in crm(manager, "status", "--inactive")[1]
+    assert (
+        "Inactive" in crm(manager, "status", "--inactive")[1] or "Full List" in crm(manager, "status", "--inactive")[1]
+    )
 
 
 class Rivals(FakeManager):

@@ -53,7 +53,9 @@ def test_a_script_must_mean_it_when_the_node_is_up(manager: FakeManager, typed: 
     assert typed == []
 
 
-@pytest.mark.parametrize("line", ["cluster remove node2 --yes", "cluster remove -y -c node2", "cluster delete -q -y node2"])
+@pytest.mark.parametrize(
+    "line", ["cluster remove node2 --yes", "cluster remove -y -c node2", "cluster delete -q -y node2"]
+)
 def test_crmshs_ways_to_say_it(manager: FakeManager, typed: list[list[str]], line: str) -> None:
     code, out, err = crm(manager, line)
     assert (code, err) == (0, "WARNING: one is left\n") and out.endswith(SAID)

@@ -48,10 +48,14 @@ def test_events_are_told_after_the_status_and_in_their_order(tmp_path: Path) -> 
     text = run(tmp_path, "-R", "-i", "a_monitor_10000@n2=7", "-d", "n1", "-q", "1", "-w", "true", "-b", "T")
     assert text.index("Online: [ n1 n2 ]") < text.index("Performing Requested Modifications:")
     assert part(text, "Performing Requested Modifications") == [
-        "* Setting quorum: 1", "* Setting watchdog: true", "* Taking node n1 offline", "* Making ticket T standby",
+        "* Setting quorum: 1",
+        "* Setting watchdog: true",
+        "* Taking node n1 offline",
+        "* Making ticket T standby",
         "* Injecting a_monitor_10000@n2=7 into the configuration",
         "* Injecting attribute fail-count-a#monitor_10000=1 into /node_state '2'",
-        "* Injecting attribute last-failure-a#monitor_10000=1700000000 into /node_state '2'"]
+        "* Injecting attribute last-failure-a#monitor_10000=1700000000 into /node_state '2'",
+    ]
 
 
 def test_the_simulated_time_is_told_again_after_changes(tmp_path: Path) -> None:
@@ -59,10 +63,17 @@ def test_the_simulated_time_is_told_again_after_changes(tmp_path: Path) -> None:
     assert [run(tmp_path, "-R", *args).count(told) for args in ((), ("-d", "n1"))] == [1, 2]
 
 
-@pytest.mark.parametrize(("args", "line"), [
-    (("-r", "T"), ""), (("-g", "T"), "* Start a ( n1 )"), (("-b", "T"), ""), (("-e", "T"), "* Start a ( n1 )"),
-    (("-f", "n1"), ""), (("-d", "n1"), ""),
-])
+@pytest.mark.parametrize(
+    ("args", "line"),
+    [
+        (("-r", "T"), ""),
+        (("-g", "T"), "* Start a ( n1 )"),
+        (("-b", "T"), ""),
+        (("-e", "T"), "* Start a ( n1 )"),
+        (("-f", "n1"), ""),
+        (("-d", "n1"), ""),
+    ],
+)
 def test_what_an_event_leads_to(tmp_path: Path, args: tuple[str, str], line: str) -> None:
     rows = [" ".join(row.split()) for row in part(run(tmp_path, "-R", *args), "Transition Summary")]
     started = [row for row in rows if row.startswith("* Start a ")]
@@ -70,8 +81,10 @@ def test_what_an_event_leads_to(tmp_path: Path, args: tuple[str, str], line: str
 
 
 def test_a_new_node_joins_an_empty_cluster(tmp_path: Path) -> None:
-    (tmp_path / "cib.xml").write_text('<cib validate-with="none"><configuration><crm_config/><nodes/><resources/><constraints/>'
-                                      "</configuration><status/></cib>")
+    (tmp_path / "cib.xml").write_text(
+        '<cib validate-with="none"><configuration><crm_config/><nodes/><resources/><constraints/>'
+        "</configuration><status/></cib>"
+    )
     text = run(tmp_path, "-S", "-u", "n9")
     before, after = text.split("Performing Requested Modifications:")
     assert before.startswith("Current cluster status:\n  * Full List of Resources:\n")
@@ -85,17 +98,24 @@ def test_a_failed_action_stops_what_waits_for_it_and_is_counted(tmp_path: Path) 
     assert "monitor=10000 on n1" not in text
     root = etree.parse(str(tmp_path / "out.xml"))
     assert [pair.get("value") for pair in root.iter("nvpair") if pair.get("name") == "fail-count-a#start_0"] == ["1"]
-    assert {op.get("id") for op in root.iter("lrm_rsc_op") if op.get("rc-code") == "1"} == {"a_last_failure_0", "a_last_0"}
+    assert {op.get("id") for op in root.iter("lrm_rsc_op") if op.get("rc-code") == "1"} == {
+        "a_last_failure_0",
+        "a_last_0",
+    }
 
 
 def test_a_cancelled_monitor_has_a_result(tmp_path: Path) -> None:
-    (tmp_path / "cib.xml").write_text(CIB.replace(f'<node_state id="2" uname="n2" {STATE}/>', f"""
+    (tmp_path / "cib.xml").write_text(
+        CIB.replace(
+            f'<node_state id="2" uname="n2" {STATE}/>',
+            f"""
 <node_state id="2" uname="n2" {STATE}><lrm id="2"><lrm_resources><lrm_resource id="a" class="ocf" provider="pacemaker" type="Dummy">
 <lrm_rsc_op id="a_last_0" operation_key="a_start_0" operation="start" interval="0" call-id="1" rc-code="0" op-status="0"
  transition-key="1:1:0:u" transition-magic="0:0;1:1:0:u"/>
 <lrm_rsc_op id="a_monitor_9000" operation_key="a_monitor_9000" operation="monitor" interval="9000" call-id="2" rc-code="0"
- op-status="0" transition-key="2:1:0:u" transition-magic="0:0;2:1:0:u"/></lrm_resource></lrm_resources></lrm></node_state>""")
-        .replace('node="n1" score="10"', 'node="n2" score="10"'))
+ op-status="0" transition-key="2:1:0:u" transition-magic="0:0;2:1:0:u"/></lrm_resource></lrm_resources></lrm></node_state>""",
+        ).replace('node="n1" score="10"', 'node="n2" score="10"')
+    )
     assert "cancel=9000 on n2" in run(tmp_path, "-S", "-O", "out.xml")
     found = etree.parse(tmp_path / "out.xml").find('.//lrm_rsc_op[@id="a_cancel_9000"]')
     assert found is not None
@@ -120,7 +140,8 @@ def test_scores_are_shown_with_utilization_only_on_request(tmp_path: Path) -> No
     rows = part(text, "Assignment Scores and Utilization Information")
     assert rows[:2] == ["* Original: n1 capacity: memory=10", "* Original: n2 capacity:"]
     assert rows.index("* pcmk__primitive_assign: a allocation score on n1: 10") < rows.index(
-        "* pcmk__assign_resource: a utilization on n1: memory=4")
+        "* pcmk__assign_resource: a utilization on n1: memory=4"
+    )
     assert rows[-2:] == ["* Remaining: n1 capacity: memory=6", "* Remaining: n2 capacity:"]
     assert "capacity" not in run(tmp_path, "-s")
     quiet = run(tmp_path, "-sQ").splitlines()
@@ -135,12 +156,29 @@ def test_attributes_and_fail_counts(tmp_path: Path) -> None:
 def test_xml_says_the_same(tmp_path: Path) -> None:
     root = etree.fromstring(run(tmp_path, "-S", "-sU", "--output-as=xml", "-d", "n2", "-g", "T").encode())
     assert [child.tag for child in root] == [
-        "cluster_status", "modifications", "allocations_utilizations", "actions", "transition", "revised_cluster_status", "status"]
+        "cluster_status",
+        "modifications",
+        "allocations_utilizations",
+        "actions",
+        "transition",
+        "revised_cluster_status",
+        "status",
+    ]
     assert [dict(event.attrib) for event in root.find("modifications")] == [
-        {"action": "Offline", "node": "n2"}, {"action": "Granting", "ticket": "T"}]
-    assert {"action": "start", "resource": "a", "node": "n1"} in [dict(action.attrib) for action in root.find("actions")]
+        {"action": "Offline", "node": "n2"},
+        {"action": "Granting", "ticket": "T"},
+    ]
+    assert {"action": "start", "resource": "a", "node": "n1"} in [
+        dict(action.attrib) for action in root.find("actions")
+    ]
     promoted = next(action for action in root.find("actions") if action.get("resource") == "m:0")
-    assert dict(promoted.attrib) == {"action": "promote", "resource": "m:0", "role": "Stopped", "next-role": "Promoted", "source": "n1"}
+    assert dict(promoted.attrib) == {
+        "action": "promote",
+        "resource": "m:0",
+        "role": "Stopped",
+        "next-role": "Promoted",
+        "source": "n1",
+    }
     assert {"resource": "a", "op": "start", "node": "n1"} in [dict(event.attrib) for event in root.find("transition")]
     assert root.find("status").get("code") == "0"
 
@@ -153,14 +191,24 @@ def test_the_actions_are_shown_as_json(tmp_path: Path) -> None:
 def test_profile_times_the_files_of_a_folder(tmp_path: Path) -> None:
     run(tmp_path, "-Q")
     call, out, err = captured("crm_simulate", "--profile", str(tmp_path), "-N", "2")
-    assert execute(call) == 0 and out.getvalue().startswith("Timings:\n  * Testing ") and "cib.xml ... 0." in out.getvalue()
+    assert (
+        execute(call) == 0
+        and out.getvalue().startswith("Timings:\n  * Testing ")
+        and "cib.xml ... 0." in out.getvalue()
+    )
 
 
-@pytest.mark.parametrize(("args", "code", "told"), [
-    (("-R", "-t", "yesterday"), 64, "--set-datetime"), (("-R", "-i", "bogus"), 64, "RESOURCE_TASK_INTERVALMS@NODE=RC"),
-    (("-R", "-i", "x_monitor_0@n1=7"), 105, "there is no resource 'x'"), (("-R", "-i", "a_monitor_0@x=7"), 105, "there is no node 'x'"),
-    (("-R", "-d", "x"), 105, "there is no node 'x'"), (("-S", "-F", "bogus"), 64, "RESOURCE_TASK_INTERVALMS@NODE=RC"),
-    (("--profile", "/", "-N", "x"), 64, "--repeat"),
-])
+@pytest.mark.parametrize(
+    ("args", "code", "told"),
+    [
+        (("-R", "-t", "yesterday"), 64, "--set-datetime"),
+        (("-R", "-i", "bogus"), 64, "RESOURCE_TASK_INTERVALMS@NODE=RC"),
+        (("-R", "-i", "x_monitor_0@n1=7"), 105, "there is no resource 'x'"),
+        (("-R", "-i", "a_monitor_0@x=7"), 105, "there is no node 'x'"),
+        (("-R", "-d", "x"), 105, "there is no node 'x'"),
+        (("-S", "-F", "bogus"), 64, "RESOURCE_TASK_INTERVALMS@NODE=RC"),
+        (("--profile", "/", "-N", "x"), 64, "--repeat"),
+    ],
+)
 def test_what_cannot_be_done_is_said(tmp_path: Path, args: tuple[str, ...], code: int, told: str) -> None:
     assert told in run(tmp_path, *args, code=code)

@@ -56,7 +56,11 @@ def with_device(manager: FakeManager, ip: str) -> None:
     ("words", "code", "text"),
     [
         (["-o", "ip=1.2.3.4"], 0, "Validation of fence_try succeeded\n"),
-        (["-o", "ip=1.2.3.4", "-o", "pcmk_host_list=n1", "-o", "provides=unfencing"], 0, "Validation of fence_try succeeded\n"),
+        (
+            ["-o", "ip=1.2.3.4", "-o", "pcmk_host_list=n1", "-o", "provides=unfencing"],
+            0,
+            "Validation of fence_try succeeded\n",
+        ),
         ([], 1, "Validation of fence_try failed\nip is missing\n\n"),
         (["-q"], 1, ""),
         (["-e", "ip"], 0, "Validation of fence_try succeeded\n"),
@@ -102,11 +106,19 @@ def test_levels_and_devices_are_configuration(manager: FakeManager) -> None:
 
 def record(number: int, state: str, **changes: object) -> protocol.FenceRecord:
     facts: dict[str, object] = {
-        "id": str(number), "target": "node2", "action": "reboot", "origin": "node1", "client": "quorate-controller",
-        "executor": "node1", "device": "fd" if state == "success" else "", "state": state,
-        "reason": "timed out" if state == "failed" else "", "cause": "the node is gone without a word",
-        "began_at": 1_700_000_000 + number, "ended_at": 1_700_000_010 + number,
-    }  # fmt: skip
+        "id": str(number),
+        "target": "node2",
+        "action": "reboot",
+        "origin": "node1",
+        "client": "quorate-controller",
+        "executor": "node1",
+        "device": "fd" if state == "success" else "",
+        "state": state,
+        "reason": "timed out" if state == "failed" else "",
+        "cause": "the node is gone without a word",
+        "began_at": 1_700_000_000 + number,
+        "ended_at": 1_700_000_010 + number,
+    }
     return protocol.FenceRecord(**(facts | changes))  # type: ignore[arg-type]
 
 
@@ -116,7 +128,10 @@ def test_the_history_tells_causes_when_asked_for_all(manager: FakeManager) -> No
     assert code == 0
     assert out.endswith("1 event found\n") and "cause" not in out
     _, out, _ = run(manager, "-H", "node2", "--verbose", "--broadcast")
-    assert out.startswith("gather fencing-history from all nodes\n") and out.count("cause='the node is gone without a word'") == 2
+    assert (
+        out.startswith("gather fencing-history from all nodes\n")
+        and out.count("cause='the node is gone without a word'") == 2
+    )
     assert "exit-reason='timed out'" in out and "2 events found" in out
     assert out.count("succeeded") == 1 and "(a later attempt from node1 succeeded)" in out
     assert run(manager, "-H", "node2", "-q")[1] == "1700000012\n"
@@ -155,9 +170,13 @@ def test_tolerance_delay_and_tag_are_passed_on(manager: FakeManager) -> None:
 
 @pytest.mark.parametrize(
     "words",
-    [("--reboot", "node1", "status"), ("--fence", "node1", "--confirm", "node2"), ("--fence", "node1", "--unfence", "node1"),
-     ("--confirm", "node1", "node2")],
-)  # fmt: skip
+    [
+        ("--reboot", "node1", "status"),
+        ("--fence", "node1", "--confirm", "node2"),
+        ("--fence", "node1", "--unfence", "node1"),
+        ("--confirm", "node1", "node2"),
+    ],
+)
 def test_what_is_not_clear_fences_nobody(manager: FakeManager, words: tuple[str, ...]) -> None:
     code, _, err = run(manager, *words)
     assert code == 64 and "nothing was done" in err and not manager.asked

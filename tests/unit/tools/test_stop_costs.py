@@ -51,7 +51,9 @@ def manager(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Manager
     with Manager(str(tmp_path)) as fake:
         pair = b'<nvpair id="o-s" name="stonith-enabled" value="false"/>'
         xml = b'<crm_config><cluster_property_set id="o">' + pair + b"</cluster_property_set></crm_config>"
-        change = protocol.CibChange(serial=0, request="", kind="modify", section="crm_config", xml=xml, allow_create=True)
+        change = protocol.CibChange(
+            serial=0, request="", kind="modify", section="crm_config", xml=xml, allow_create=True
+        )
         assert fake._work(change).rc == 0  # type: ignore[union-attr]
         yield fake
 
@@ -103,7 +105,9 @@ def test_quorate_stop_says_it_too(manager: Manager, capsys: pytest.CaptureFixtur
     assert manager.stopped() == ["node2", "node1"]
 
 
-def test_a_primary_by_the_store_is_a_cost_and_a_claim_is_none(manager: Manager, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_primary_by_the_store_is_a_cost_and_a_claim_is_none(
+    manager: Manager, capsys: pytest.CaptureFixture[str]
+) -> None:
     manager.won = (("node1", Won(claims=1)), ("node2", Won(keys=1)))
     assert stop.callback is not None
     assert stop.callback(config=None, node="node2", timeout_s=9, force=False) == 107
@@ -124,7 +128,11 @@ def test_an_arbiter_is_asked_before_a_node_goes_where_quorum_rests_on_it(
     token.chmod(0o600)
     config = tmp_path / "quorate.toml"
     text = config.read_text().replace("two_node = true", "")
-    told = "after this 1 of 2 nodes is left; quorum is kept with the vote of office" if answers else "1 of 2 nodes is left: no quorum"
+    told = (
+        "after this 1 of 2 nodes is left; quorum is kept with the vote of office"
+        if answers
+        else "1 of 2 nodes is left: no quorum"
+    )
     with Service() as service:
         options = f'name = "pair"\nurl = "{service.url}"\ntoken_file = "{token}"\ninsecure = true\n'
         config.write_text(f'{text}[[arbiters]]\nname = "office"\nkind = "lock"\n[arbiters.options]\n{options}')

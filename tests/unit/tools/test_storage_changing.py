@@ -34,7 +34,13 @@ class Site:
             machine.disk(f"sd{name}", name)
             if number < 3:
                 self.md(f"dev-sd{name}/state", "in_sync")
-        told = {"level": "raid5", "degraded": "0", "sync_action": "idle", "raid_disks": "3", "consistency_policy": "ppl"}
+        told = {
+            "level": "raid5",
+            "degraded": "0",
+            "sync_action": "idle",
+            "raid_disks": "3",
+            "consistency_policy": "ppl",
+        }
         for about, value in told.items():
             self.md(about, value)
         self.volume("lun")
@@ -66,7 +72,18 @@ def prepared(tmp_path_factory: pytest.TempPathFactory) -> Path:
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("OCF_ROOT", install(place / "ocf"))
         patch.setenv("CIB_file", str(found.file))
-        words = ("--disks", ",".join(NAMES[:3]), "--volume", "lun", "--home", A, "--export", "iscsi", "--portal", f"{A}:10.0.0.1")
+        words = (
+            "--disks",
+            ",".join(NAMES[:3]),
+            "--volume",
+            "lun",
+            "--home",
+            A,
+            "--export",
+            "iscsi",
+            "--portal",
+            f"{A}:10.0.0.1",
+        )
         assert call("create", "md11", *words, "--portal", f"{B}:10.0.0.2", "--yes").return_value == 0
         found.settle()
     return place
@@ -116,7 +133,9 @@ def test_the_way_back_takes_the_disk_that_was_replaced(site: Site) -> None:
     """md keeps it as a broken one."""
     site.md("dev-sdd/state", "faulty,want_replacement")
     assert call("replace", "md11", OLD, NEW, "--yes").return_value == 0
-    assert site.done == [f"mdadm /dev/md11 {each}" for each in (f"--remove {NEW}", f"--add {NEW}", f"--replace {OLD} --with {NEW}")]
+    assert site.done == [
+        f"mdadm /dev/md11 {each}" for each in (f"--remove {NEW}", f"--add {NEW}", f"--replace {OLD} --with {NEW}")
+    ]
 
 
 def test_what_was_done_is_taken_back(site: Site) -> None:
@@ -130,9 +149,13 @@ def test_an_array_with_a_partial_parity_log_grows_without_it(site: Site) -> None
     done = call("grow", "md11", *NAMES[3:], "--yes")
     assert done.return_value == 0 and "quorate storage extend md11" in done.output
     assert [line.removeprefix("mdadm ") for line in site.done if "--wait" not in line] == [
-        f"/dev/md11 --add {NAMES[3]}", f"/dev/md11 --add {NAMES[4]}", "--grow /dev/md11 --consistency-policy=resync",
-        "--grow /dev/md11 --raid-devices=5", "--grow /dev/md11 --consistency-policy=ppl", "pvresize /dev/md11",
-    ]  # fmt: skip
+        f"/dev/md11 --add {NAMES[3]}",
+        f"/dev/md11 --add {NAMES[4]}",
+        "--grow /dev/md11 --consistency-policy=resync",
+        "--grow /dev/md11 --raid-devices=5",
+        "--grow /dev/md11 --consistency-policy=ppl",
+        "pvresize /dev/md11",
+    ]
 
 
 def test_a_step_without_a_way_back_leaves_the_rest_to_people(site: Site) -> None:
@@ -146,7 +169,10 @@ def test_growing_that_was_cut_off_is_ended_by_the_same_command(site: Site) -> No
         site.md(about, value)
     assert "still growing" in call("grow", "md11", NEW, "--yes").stderr and site.done == []
     assert call("grow", "md11", "--yes").return_value == 0
-    assert "--wait" in site.done[0] and site.done[1:] == ["mdadm --grow /dev/md11 --consistency-policy=ppl", "pvresize /dev/md11"]
+    assert "--wait" in site.done[0] and site.done[1:] == [
+        "mdadm --grow /dev/md11 --consistency-policy=ppl",
+        "pvresize /dev/md11",
+    ]
 
 
 def test_a_volume_is_extended_with_its_file_system(site: Site) -> None:
@@ -184,13 +210,19 @@ def test_a_set_is_deleted_when_it_has_stopped(site: Site) -> None:
 
 def test_what_is_only_kept_apart_or_likes_to_be_near_stays_when_a_set_is_deleted(site: Site) -> None:
     """Constraints without the score INFINITY bind nothing to the set: a second one that is kept away from it goes on."""
-    with_more = site.manager.cib.serialize().replace(b"</constraints>", b"".join([
-        b'<rsc_colocation id="apart" rsc="md12" with-rsc="md11" score="-100"/>',
-        b'<rsc_colocation id="away" rsc="md13" with-rsc="md11" score="-INFINITY"/>',
-        b'<rsc_colocation id="near" rsc="job" with-rsc="md11" score="50"/></constraints>',
-    ]))  # fmt: skip
+    with_more = site.manager.cib.serialize().replace(
+        b"</constraints>",
+        b"".join(
+            [
+                b'<rsc_colocation id="apart" rsc="md12" with-rsc="md11" score="-100"/>',
+                b'<rsc_colocation id="away" rsc="md13" with-rsc="md11" score="-INFINITY"/>',
+                b'<rsc_colocation id="near" rsc="job" with-rsc="md11" score="50"/></constraints>',
+            ]
+        ),
+    )
     dummies = b"".join(
-        b'<primitive id="%s" class="ocf" provider="pacemaker" type="Dummy"/>' % name for name in (b"md12", b"md13", b"job")
+        b'<primitive id="%s" class="ocf" provider="pacemaker" type="Dummy"/>' % name
+        for name in (b"md12", b"md13", b"job")
     )
     site.manager.cib = Cib.parse(with_more.replace(b"</resources>", dummies + b"</resources>"))
     assert call("delete", "md11", "--yes").return_value == 0
@@ -199,7 +231,9 @@ def test_what_is_only_kept_apart_or_likes_to_be_near_stays_when_a_set_is_deleted
 
 
 @pytest.mark.parametrize("trouble", [KeyboardInterrupt(), CommandFailed(Exit.DISCONNECT, "the manager is gone")])
-def test_a_set_goes_on_when_its_deletion_is_interrupted(site: Site, monkeypatch: pytest.MonkeyPatch, trouble: BaseException) -> None:
+def test_a_set_goes_on_when_its_deletion_is_interrupted(
+    site: Site, monkeypatch: pytest.MonkeyPatch, trouble: BaseException
+) -> None:
     def wait_for(*given: object) -> bool:
         assert b"target-role" in site.manager.cib.serialize()
         raise trouble
@@ -215,7 +249,9 @@ def test_a_set_goes_on_when_its_deletion_is_interrupted(site: Site, monkeypatch:
 def test_a_volume_that_cannot_be_extended_leaves_nothing_to_do(site: Site) -> None:
     site.broken = "lvextend"
     said = call("extend", "md11", "lun", "+10T", "--yes").stderr
-    assert "lvextend --size +10T vmd11/lun` failed" in said and "nothing was changed" in said and "left to do" not in said
+    assert (
+        "lvextend --size +10T vmd11/lun` failed" in said and "nothing was changed" in said and "left to do" not in said
+    )
 
 
 @pytest.mark.parametrize(

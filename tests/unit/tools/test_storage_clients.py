@@ -35,7 +35,18 @@ def with_files(tmp_path_factory: pytest.TempPathFactory) -> Path:
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("OCF_ROOT", install(place / "ocf"))
         patch.setenv("CIB_file", str(found.file))
-        words = ("--disks", ",".join(NAMES[:3]), "--volume", "home", "--home", A, "--export", "nfs", "--address", "10.0.0.11/24")
+        words = (
+            "--disks",
+            ",".join(NAMES[:3]),
+            "--volume",
+            "home",
+            "--home",
+            A,
+            "--export",
+            "nfs",
+            "--address",
+            "10.0.0.11/24",
+        )
         assert call("create", "md11", *words, "--yes").return_value == 0
         found.settle()
     return place
@@ -51,14 +62,20 @@ def files(with_files: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
 def test_a_list_of_clients_is_made_shown_and_taken_back(site: Site) -> None:  # noqa: F811
     assert "every machine that reaches the controllers" in call("clients", "md11").output
     done = call("clients", "md11", OTHER, ONE.upper(), "--yes")
-    assert (done.return_value, done.stderr) == (0, "") and "To take it back: quorate storage clients md11 --all" in done.output
+    assert (done.return_value, done.stderr) == (
+        0,
+        "",
+    ) and "To take it back: quorate storage clients md11 --all" in done.output
     assert given(site, "front-md11", "clients") == f"{ONE} {OTHER}"
     assert f"lun: {ONE}, {OTHER}" in call("clients", "md11").output
     assert f"quorate storage clients md11 {ONE} {OTHER}" in call("clients", "md11", "--all", "--yes").output
     assert given(site, "front-md11", "clients") is None
 
 
-def test_a_password_is_on_the_nodes_before_the_configuration_says_so(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:  # noqa: F811
+def test_a_password_is_on_the_nodes_before_the_configuration_says_so(
+    site: Site,  # noqa: F811
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     kept: list[Secret] = []
 
     def keep(environ: object, secret: Secret) -> courier.PeerAnswers:
@@ -70,7 +87,9 @@ def test_a_password_is_on_the_nodes_before_the_configuration_says_so(site: Site,
     monkeypatch.setattr("quorate.tools.invocation._read_stdin", lambda: b"twelve-signs\n")
     done = call("password", "md11", "web", "--yes")
     assert (done.return_value, done.stderr) == (0, "")
-    assert [(each.resource, each.parameter, each.value) for each in kept] == [("front-md11", "password", "twelve-signs")]
+    assert [(each.resource, each.parameter, each.value) for each in kept] == [
+        ("front-md11", "password", "twelve-signs")
+    ]
     assert (given(site, "front-md11", "user"), given(site, "front-md11", "password")) == ("web", "lrm://")
     assert b"twelve-signs" not in site.manager.cib.serialize() and "twelve-signs" not in done.output
     assert call("password", "md11", "--none", "--yes").return_value == 0
@@ -98,7 +117,9 @@ def test_a_volume_with_files_comes_and_goes(files: Site) -> None:
     assert call("add-volume", "md11", "home", "--yes").return_value == 0 and len(files.done) == 4
 
 
-def test_a_lost_controller_may_still_serve_files(with_files: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_lost_controller_may_still_serve_files(
+    with_files: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Until it is fenced."""
     pair = Controllers(tmp_path / "cib.xml")
     pair.file.write_bytes((with_files / "cib.xml").read_bytes())

@@ -39,12 +39,16 @@ def test_one_command_writes_all_that_a_set_needs(pair: Controllers) -> None:
     (found,) = storage.sets
     assert (found.name, found.home, found.disks) == ("md11", A, tuple(DISKS.split(",")))
     assert [(port.interface, port.attribute) for port in found.ports] == [("san1", "port-san1")]
-    assert [(volume.name, volume.front, volume.clone) for volume in found.volumes] == [("lun", "front-md11", "cache-md11")]
+    assert [(volume.name, volume.front, volume.clone) for volume in found.volumes] == [
+        ("lun", "front-md11", "cache-md11")
+    ]
     orders = {each.get("id"): each.get("kind") for each in pair.root.iter("rsc_order")}
     assert orders == {"md11-after-c1": "Optional", "md11-after-c2": "Optional", "md11-then-front": "Mandatory"}
 
 
-def test_it_shows_the_change_and_what_the_cluster_would_do_and_asks_before_it_changes_anything(pair: Controllers) -> None:
+def test_it_shows_the_change_and_what_the_cluster_would_do_and_asks_before_it_changes_anything(
+    pair: Controllers,
+) -> None:
     for words, code in ((("--dry-run",), 0), ((), 1)):  # nobody is there to answer
         done = call("create", "md11", *ISCSI, *words)
         assert done.return_value == code
@@ -56,8 +60,25 @@ def test_it_shows_the_change_and_what_the_cluster_would_do_and_asks_before_it_ch
 
 def test_a_second_set_uses_the_claims_and_ports_that_are_there(pair: Controllers) -> None:
     assert call("create", "md11", *ISCSI, "--yes").return_value == 0
-    second = call("create", "md21", "--disks", "/dev/shelf/d3", "--disks", "/dev/shelf/d4", "--volume", "a:1T", "--volume", "b",
-                  "--home", B, "--export", "iscsi", "--port", "san1", "--yes")  # fmt: skip
+    second = call(
+        "create",
+        "md21",
+        "--disks",
+        "/dev/shelf/d3",
+        "--disks",
+        "/dev/shelf/d4",
+        "--volume",
+        "a:1T",
+        "--volume",
+        "b",
+        "--home",
+        B,
+        "--export",
+        "iscsi",
+        "--port",
+        "san1",
+        "--yes",
+    )
     assert second.return_value == 0, second.stderr
     storage = storage_of(pair.root)
     assert storage.controllers == {A: "c1", B: "c2"} and len(storage.monitored) == 1
@@ -75,7 +96,20 @@ def test_clients_may_be_kept_to_some_addresses(pair: Controllers) -> None:
 
 
 def test_files_are_served_by_a_group_whose_address_comes_last(pair: Controllers) -> None:
-    words = ("--disks", DISKS, "--volume", "home:1T", "--volume", "mail", "--home", A, "--export", "nfs", "--address", "10.0.0.11/24")
+    words = (
+        "--disks",
+        DISKS,
+        "--volume",
+        "home:1T",
+        "--volume",
+        "mail",
+        "--home",
+        A,
+        "--export",
+        "nfs",
+        "--address",
+        "10.0.0.11/24",
+    )
     done = call("create", "md11", *words, "--yes")
     assert done.return_value == 0, done.stderr
     group = pair.root.find(".//group")
@@ -91,7 +125,20 @@ def test_files_are_served_by_a_group_whose_address_comes_last(pair: Controllers)
 
 
 def test_drbd_has_its_address_where_the_set_is(pair: Controllers) -> None:
-    words = ("--disks", DISKS, "--volume", "far", "--home", B, "--export", "drbd", "--address", "10.0.0.12/24", "--port", "wan")
+    words = (
+        "--disks",
+        DISKS,
+        "--volume",
+        "far",
+        "--home",
+        B,
+        "--export",
+        "drbd",
+        "--address",
+        "10.0.0.12/24",
+        "--port",
+        "wan",
+    )
     done = call("create", "md12", *words, "--yes")
     assert done.return_value == 0, done.stderr
     for node in (A, B):
@@ -105,14 +152,31 @@ def advised_seconds(root: str, primitive: etree._Element) -> dict[str, int]:
     """By the agent's own metadata."""
     agent = Path(root, "resource.d", primitive.get("provider", ""), primitive.get("type", ""))
     told = subprocess.run([agent, "meta-data"], capture_output=True, check=True, timeout=PATIENCE_SECONDS).stdout
-    return {each.get("name", ""): int(each.get("timeout", "").rstrip("s")) for each in etree.fromstring(told).iter("action")}
+    return {
+        each.get("name", ""): int(each.get("timeout", "").rstrip("s")) for each in etree.fromstring(told).iter("action")
+    }
 
 
 @pytest.mark.parametrize("export", [each.value for each in Export])
 def test_each_step_has_the_time_that_its_agent_advises(pair: Controllers, export: str) -> None:
     """A stop that is cut off too early is a reason for fencing."""
     words = () if export == "iscsi" else ("--address", "10.0.0.11/24")
-    done = call("create", "md11", "--disks", DISKS, "--volume", "lun", "--home", A, "--port", "san1", "--export", export, *words, "--yes")
+    done = call(
+        "create",
+        "md11",
+        "--disks",
+        DISKS,
+        "--volume",
+        "lun",
+        "--home",
+        A,
+        "--port",
+        "san1",
+        "--export",
+        export,
+        *words,
+        "--yes",
+    )
     assert done.return_value == 0, done.stderr
     short = []
     for primitive in pair.root.iterfind("configuration/resources//primitive[@class='ocf']"):
@@ -128,11 +192,20 @@ def test_the_commands_for_empty_disks_are_complete(pair: Controllers) -> None:
     """A mirrored journal can be written on its primary side alone; and a group that udev activates keeps the array from being stopped."""
     disks = ("--disks", DISKS, "--volume", "lun:500G", "--home", A, "--export", "iscsi")
     for journal, mirror in (("/dev/drbd11", "minor-11"), ("/dev/drbd/by-res/cache/0", "cache")):
-        typed = [line.strip() for line in call("create", "md11", *disks, "--journal", journal, "--dry-run").output.splitlines()]
+        typed = [
+            line.strip()
+            for line in call("create", "md11", *disks, "--journal", journal, "--dry-run").output.splitlines()
+        ]
         begin, end = typed.index(f"drbdadm primary {mirror}"), typed.index(f"drbdadm secondary {mirror}")
         assert [line.split()[0] for line in typed[begin : end + 1]] == [
-            "drbdadm", "mdadm", "vgcreate", "lvcreate", "vgchange", "mdadm", "drbdadm",
-        ]  # fmt: skip
+            "drbdadm",
+            "mdadm",
+            "vgcreate",
+            "lvcreate",
+            "vgchange",
+            "mdadm",
+            "drbdadm",
+        ]
         assert "vgcreate --setautoactivation n vmd11 /dev/md11" in typed
     plain = call("create", "md11", *disks, "--dry-run").output
     assert "drbdadm" not in plain
@@ -146,7 +219,19 @@ def test_a_raid_5_is_made_so_that_it_survives_a_crash_without_a_disk(pair: Contr
 
 
 def test_users_of_the_clients_can_write_to_a_new_file_system(pair: Controllers) -> None:
-    words = ("--disks", DISKS, "--volume", "home", "--home", A, "--export", "nfs", "--address", "10.0.0.11/24", "--dry-run")
+    words = (
+        "--disks",
+        DISKS,
+        "--volume",
+        "home",
+        "--home",
+        A,
+        "--export",
+        "nfs",
+        "--address",
+        "10.0.0.11/24",
+        "--dry-run",
+    )
     typed = [line.strip() for line in call("create", "md11", *words).output.splitlines()]
     assert typed.index("mount /dev/mapper/vmd11-home /srv/md11/home") < typed.index("chmod 777 /srv/md11/home")
 
@@ -172,16 +257,25 @@ REFUSED: list[tuple[str, dict[str, str]]] = [
 
 
 @pytest.mark.parametrize(("sentence", "wrong"), REFUSED)
-def test_bad_input_gets_one_sentence_and_nothing_is_touched(pair: Controllers, sentence: str, wrong: dict[str, str]) -> None:
+def test_bad_input_gets_one_sentence_and_nothing_is_touched(
+    pair: Controllers, sentence: str, wrong: dict[str, str]
+) -> None:
     good = {"disks": DISKS, "volume": "lun:500G", "home": A, "export": "iscsi"}
-    done = call("create", "md11", *(word for name, value in (good | wrong).items() for word in (f"--{name}", value)), "--yes")
+    done = call(
+        "create", "md11", *(word for name, value in (good | wrong).items() for word in (f"--{name}", value)), "--yes"
+    )
     assert done.return_value not in (0, None)
-    assert sentence in done.stderr and done.stderr.count("\n") == 1 and done.stderr.endswith("; nothing was changed\n"), done.stderr
+    assert (
+        sentence in done.stderr and done.stderr.count("\n") == 1 and done.stderr.endswith("; nothing was changed\n")
+    ), done.stderr
     assert pair.file.read_text() == BARE
 
 
 def test_a_volume_that_is_named_twice_or_leaves_nothing_is_refused(pair: Controllers) -> None:
-    for volumes, sentence in ((("a:1G", "a:2G"), "the volume a is given twice"), (("a", "b:1G"), "the volume a has no size")):
+    for volumes, sentence in (
+        (("a:1G", "a:2G"), "the volume a is given twice"),
+        (("a", "b:1G"), "the volume a has no size"),
+    ):
         words = [word for volume in volumes for word in ("--volume", volume)]
         done = call("create", "md11", "--disks", DISKS, *words, "--home", A, "--export", "iscsi", "--yes")
         assert sentence in done.stderr and pair.file.read_text() == BARE
@@ -191,7 +285,10 @@ def test_disks_of_another_set_and_names_that_are_taken_are_refused(pair: Control
     assert call("create", "md11", *ISCSI, "--yes").return_value == 0
     before = pair.file.read_text()
     other = call("create", "md12", *ISCSI, "--yes")
-    assert (other.return_value, other.stderr) == (Exit.EXISTS, "error: /dev/shelf/d0 belongs to the set md11; nothing was changed\n")
+    assert (other.return_value, other.stderr) == (
+        Exit.EXISTS,
+        "error: /dev/shelf/d0 belongs to the set md11; nothing was changed\n",
+    )
     again = call("create", "md11", *ISCSI, "--yes")
     assert again.return_value == Exit.EXISTS and "there is a set md11 already" in again.stderr
     assert pair.file.read_text() == before
@@ -206,12 +303,16 @@ def test_without_fencing_the_findings_of_a_commit_stop_it(pair: Controllers) -> 
     assert pair.file.read_text() == bare
 
 
-# ---- what a look at the machine adds ----------------------------------------------------------------------------------
-
-
 def asked(*disks: str, journal: str = "", port: str = "san1") -> Wanted:
-    return Wanted(name="md11", disks=tuple(f"/dev/disk/by-id/{name}" for name in disks), volumes=(Volume(name="lun"),), home=A,
-                  export=Export.ISCSI, ports=(port,), journal=journal)  # fmt: skip
+    return Wanted(
+        name="md11",
+        disks=tuple(f"/dev/disk/by-id/{name}" for name in disks),
+        volumes=(Volume(name="lun"),),
+        home=A,
+        export=Export.ISCSI,
+        ports=(port,),
+        journal=journal,
+    )
 
 
 @pytest.mark.parametrize(
@@ -222,8 +323,14 @@ def asked(*disks: str, journal: str = "", port: str = "san1") -> Wanted:
         (asked("a", "b", journal="/dev/drbd11"), "a write cache needs a RAID 5, which has 3 disks at least"),
         (asked("a", "also-a"), "/dev/disk/by-id/a and /dev/disk/by-id/also-a are the same disk, sda"),
         (asked("a", "gone"), "there is no disk /dev/disk/by-id/gone on this controller"),
-        (asked("a", "b", "c", journal="/dev/drbd12"), "the write cache /dev/drbd12 is too small: it has 32 MiB, and needs 64 MiB at least"),
-        (asked("a", "large"), "/dev/disk/by-id/large has sectors of 4096 bytes, and clients by iSCSI can be given 512 only"),
+        (
+            asked("a", "b", "c", journal="/dev/drbd12"),
+            "the write cache /dev/drbd12 is too small: it has 32 MiB, and needs 64 MiB at least",
+        ),
+        (
+            asked("a", "large"),
+            "/dev/disk/by-id/large has sectors of 4096 bytes, and clients by iSCSI can be given 512 only",
+        ),
         (asked("a", "b", port="san9"), "this controller has no port san9; it has san1"),
     ],
 )

@@ -39,7 +39,20 @@ def prepared(tmp_path_factory: pytest.TempPathFactory) -> Path:
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("OCF_ROOT", install(place / "ocf"))
         patch.setenv("CIB_file", str(found.file))
-        words = ("--disks", DISKS, "--volume", "lun", "--home", A, "--export", "iscsi", "--port", "san1", "--journal", JOURNAL)
+        words = (
+            "--disks",
+            DISKS,
+            "--volume",
+            "lun",
+            "--home",
+            A,
+            "--export",
+            "iscsi",
+            "--port",
+            "san1",
+            "--journal",
+            JOURNAL,
+        )
         assert call("create", "md11", *words, "--yes").return_value == 0
         for value in ("1", "0", "1"):
             found.port(B, "1")
@@ -76,14 +89,25 @@ def test_status_says_where_a_set_is_in_plain_words(away: Controllers) -> None:
     assert f"write cache on (write-back): an answer means that both controllers have the data in {JOURNAL}\n" in out
     assert "give it back: quorate storage give-back md11" in out
     (told,) = json.loads(call("status", "--json").output)["sets"]
-    assert (told["set"], told["state"], told["node"], told["home"], told["cache"]) == ("md11", "away", B, A, "write-back")
-    assert told["volumes"] == {"lun": [{"node": B, "best": True, "worry": None}, {"node": A, "best": False, "worry": None}]}
+    assert (told["set"], told["state"], told["node"], told["home"], told["cache"]) == (
+        "md11",
+        "away",
+        B,
+        A,
+        "write-back",
+    )
+    assert told["volumes"] == {
+        "lun": [{"node": B, "best": True, "worry": None}, {"node": A, "best": False, "worry": None}]
+    }
 
 
 def test_a_node_that_is_lost_and_not_fenced_is_not_called_stopped(away: Controllers) -> None:
     away.event("node-fail", B)
     out = call("status").output
-    assert f"md11  not known: {B} does not answer and is not fenced yet\n" in out and "lun: not known whether clients reach it\n" in out
+    assert (
+        f"md11  not known: {B} does not answer and is not fenced yet\n" in out
+        and "lun: not known whether clients reach it\n" in out
+    )
     away.event("node-down", B)
     assert "lun: not known" not in call("status").output
 
@@ -107,9 +131,6 @@ def test_crm_mon_has_a_section_for_sets_that_are_away_and_none_otherwise(away: C
     assert away.where("md11") == [A] and title not in shown()
     away.file.write_text(BARE)
     assert title not in shown()
-
-
-# ---- giving back --------------------------------------------------------------------------------------------------------
 
 
 def test_a_set_goes_home_and_no_constraint_stays(cluster: LivingManager) -> None:
@@ -156,7 +177,12 @@ def looked(cib: Cib, node: str, resource: str, reason: str) -> None:
 
 
 def degraded(cib: Cib) -> None:
-    looked(cib, B, "md11", "md11 runs, but its write cache is off, because the copies of the journal are UpToDate/Inconsistent")
+    looked(
+        cib,
+        B,
+        "md11",
+        "md11 runs, but its write cache is off, because the copies of the journal are UpToDate/Inconsistent",
+    )
 
 
 def test_metrics_tell_what_status_does(away: Controllers) -> None:
@@ -168,11 +194,17 @@ def test_metrics_tell_what_status_does(away: Controllers) -> None:
 
     cib = Cib.parse(away.file.read_bytes())
     assert rows(cib) == [
-        f'at_home{{node="{B}",set="md11"}} 0.0', 'volume_up{set="md11",volume="lun"} 1.0', 'whole{set="md11"} 1.0',
+        f'at_home{{node="{B}",set="md11"}} 0.0',
+        'volume_up{set="md11",volume="lun"} 1.0',
+        'whole{set="md11"} 1.0',
         'write_back{set="md11"} 1.0',
-    ]  # fmt: skip
+    ]
     looked(cib, B, "md11", "a disk is missing")
-    assert {'problem{set="md11",text="a disk is missing"} 1.0', 'whole{set="md11"} 0.0', 'write_back{set="md11"} 0.0'} < {*rows(cib)}
+    assert {
+        'problem{set="md11",text="a disk is missing"} 1.0',
+        'whole{set="md11"} 0.0',
+        'write_back{set="md11"} 0.0',
+    } < {*rows(cib)}
     away.event("node-fail", B)
     assert rows(Cib.parse(away.file.read_bytes())) == []  # nothing is known until it is fenced
 
@@ -182,7 +214,9 @@ def test_a_worry_ends_when_the_monitor_says_so(cluster: LivingManager) -> None:
     for each in list(cluster.cib.root.iter("lrm_rsc_op")):
         if each.get("id") == "md11_monitor_10000":
             failure = copy.copy(each)
-            failure.attrib.update({"id": "md11_last_failure_0", "rc-code": "190", "exit-reason": "md11 runs, but a disk is being rebuilt"})
+            failure.attrib.update(
+                {"id": "md11_last_failure_0", "rc-code": "190", "exit-reason": "md11 runs, but a disk is being rebuilt"}
+            )
             each.addprevious(failure)
             each.set("last-rc-change", str(int(failure.get("last-rc-change") or 0) + 60))
     cluster.cib.touch()
@@ -248,7 +282,9 @@ def test_a_former_move_gives_way_and_a_ban_does_not(cluster: LivingManager) -> N
     assert constraints is not None
     place = {"rsc": "md11", "node": B, "score": "INFINITY"}
     constraints.append(constraints.makeelement("rsc_location", {"id": "cli-prefer-md11", **place}))
-    ban = constraints.makeelement("rsc_location", {"id": f"cli-ban-md11-on-{A}", "rsc": "md11", "node": A, "score": "-INFINITY"})
+    ban = constraints.makeelement(
+        "rsc_location", {"id": f"cli-ban-md11-on-{A}", "rsc": "md11", "node": A, "score": "-INFINITY"}
+    )
     constraints.append(ban)
     cluster.cib.touch()
     assert f"the cluster would not move md11 to {A}" in call("give-back", "md11").stderr
@@ -261,7 +297,10 @@ def test_a_former_move_gives_way_and_a_ban_does_not(cluster: LivingManager) -> N
 
 def test_words_that_name_nothing(cluster: LivingManager) -> None:
     unknown = call("give-back", "md99")
-    assert (unknown.return_value, unknown.stderr) == (Exit.NOSUCH, "error: there is no storage set md99; there are: md11\n")
+    assert (unknown.return_value, unknown.stderr) == (
+        Exit.NOSUCH,
+        "error: there is no storage set md99; there are: md11\n",
+    )
     for words in ((), ("md11", "--all")):
         assert call("give-back", *words).return_value == Exit.USAGE
 
@@ -274,8 +313,13 @@ def test_a_new_set_on_a_running_cluster_is_looked_at_by_its_agent(
     machine = Machine(tmp_path / "machine")
     machine.disk("sda", "a")
     machine.disk("sdb", "b")
-    wanted = Wanted(name="md12", disks=("/dev/disk/by-id/a", "/dev/disk/by-id/b"), volumes=(Volume(name="lun"),), home=A,
-                    export=Export.ISCSI)  # fmt: skip
+    wanted = Wanted(
+        name="md12",
+        disks=("/dev/disk/by-id/a", "/dev/disk/by-id/b"),
+        volumes=(Volume(name="lun"),),
+        home=A,
+        export=Export.ISCSI,
+    )
     refusal = 'echo "ocf-exit-reason:$OCF_RESKEY_disks are reserved by another cluster" >&2; exit 6'
     stand_in(tmp_path / "ocf", "heartbeat/makeRAID", refusal)
     invocation, _, _ = captured("quorate", environ=dict(os.environ))

@@ -98,7 +98,9 @@ def running(made: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iter
 
 
 def test_they_start_at_home_and_move_when_a_port_fails(pair: Controllers) -> None:
-    assert {name: state.whereabouts for name, state in pair.states().items()} == dict.fromkeys(("md11", "md21"), Whereabouts.HOME)
+    assert {name: state.whereabouts for name, state in pair.states().items()} == dict.fromkeys(
+        ("md11", "md21"), Whereabouts.HOME
+    )
     assert not any(pair.states()["md21"].unserved.values())
     pair.port(A, "0")
     pair.port(B, "1")
@@ -109,11 +111,17 @@ def test_they_start_at_home_and_move_when_a_port_fails(pair: Controllers) -> Non
 def test_they_are_taken_over(pair: Controllers) -> None:
     pair.event("node-fail", B)
     done = pair.settle()
-    assert in_order(done, f"fence {B}", f"c2 start {A}", f"md21 start {A}", f"fs-md21-home start {A}", f"VIP-21 start {A}")
+    assert in_order(
+        done, f"fence {B}", f"c2 start {A}", f"md21 start {A}", f"fs-md21-home start {A}", f"VIP-21 start {A}"
+    )
 
 
 def test_they_can_be_changed(running: Site) -> None:
-    for words in (("add-volume", "md11", "mail:5G"), ("clients", "md11", "iqn.2026-01.org.x:a"), ("clients", "md21", "10.0.1.0/24")):
+    for words in (
+        ("add-volume", "md11", "mail:5G"),
+        ("clients", "md11", "iqn.2026-01.org.x:a"),
+        ("clients", "md21", "10.0.1.0/24"),
+    ):
         done = call(*words, "--yes")
         assert (done.return_value, done.stderr) == (0, ""), words
         running.manager.settle()

@@ -23,11 +23,17 @@ def test_a_set_is_renamed_and_clients_know_it_as_before(site: Site) -> None:  # 
     dry = call("rename", "md11", "md12", "--dry-run")
     assert dry.return_value == 0 and "md12" in dry.output and site.manager.cib.serialize() == before
     done = call("rename", "md11", "md12", "--yes")
-    assert (done.return_value, done.stderr) == (0, "") and "To take it back: quorate storage rename md12 md11" in done.output
+    assert (done.return_value, done.stderr) == (
+        0,
+        "",
+    ) and "To take it back: quorate storage rename md12 md11" in done.output
     assert site.sets() == {"md12": ["lun"]} and "target-role" not in configuration(site)
     assert (given(site, "md12", "set"), given(site, "md12", "former")) == ("md12", "md11")
     assert (given(site, "front-md12", "set"), given(site, "front-md12", "known_as")) == ("md12", "md11-lun")
-    assert set(re.findall(r'"([^"]*md11[^"]*)"', configuration(site))) == {"md11", "md11-lun"}  # the two that were just looked at
+    assert set(re.findall(r'"([^"]*md11[^"]*)"', configuration(site))) == {
+        "md11",
+        "md11-lun",
+    }  # the two that were just looked at
 
     assert call("rename", "md12", "md11", "--yes").return_value == 0
     assert site.sets() == {"md11": ["lun"]} and given(site, "front-md11", "known_as") is None
@@ -37,7 +43,9 @@ def test_clients_of_files_go_on_with_the_same_directory(files: Site) -> None:  #
     done = call("rename", "md11", "md21", "--yes")
     assert (done.return_value, done.stderr) == (0, "")
     assert given(files, "fs-md21-home", "device") == "/dev/mapper/vmd21-home"
-    assert given(files, "fs-md21-home", "directory") == given(files, "export-md21-home", "directory") == "/srv/md11/home"
+    assert (
+        given(files, "fs-md21-home", "directory") == given(files, "export-md21-home", "directory") == "/srv/md11/home"
+    )
     assert given(files, "VIP-21", "ip") == "10.0.0.11" and "To take it back" in done.output
 
 
@@ -56,7 +64,11 @@ def test_names_that_clients_know_are_not_given_again(site: Site) -> None:  # noq
 
 @pytest.mark.parametrize(
     ("new", "sentence"),
-    [("md11", "is its name already"), ("databases", "cannot be the name of a set"), ("md13", "another array that is called md13")],
+    [
+        ("md11", "is its name already"),
+        ("databases", "cannot be the name of a set"),
+        ("md13", "another array that is called md13"),
+    ],
 )
 def test_a_name_that_cannot_be_changes_nothing(site: Site, new: str, sentence: str) -> None:  # noqa: F811
     file = site.machine.root / "sys/block/md13/md/array_state"

@@ -20,7 +20,19 @@ def prepared(tmp_path_factory: pytest.TempPathFactory) -> Path:
         patch.setenv("CIB_file", str(place / "cib.xml"))
         patch.setenv("OCF_ROOT", install(place / "ocf"))
         for name, disks, home in (("md11", DISKS, A), ("md21", "/dev/shelf/d3,/dev/shelf/d4", B)):
-            words = ("--disks", disks, "--volume", "lun", "--home", home, "--export", "iscsi", "--port", "san1", "--yes")
+            words = (
+                "--disks",
+                disks,
+                "--volume",
+                "lun",
+                "--home",
+                home,
+                "--export",
+                "iscsi",
+                "--port",
+                "san1",
+                "--yes",
+            )
             done = call("create", name, *words)
             assert done.return_value == 0, done.stderr
     return place
@@ -43,8 +55,9 @@ def pair(new: Controllers) -> Controllers:
         new.port(node, "1")
     new.settle()
     assert {name: (state.node, state.whereabouts) for name, state in new.states().items()} == {
-        "md11": (A, Whereabouts.HOME), "md21": (B, Whereabouts.HOME),
-    }  # fmt: skip
+        "md11": (A, Whereabouts.HOME),
+        "md21": (B, Whereabouts.HOME),
+    }
     return new
 
 
@@ -70,7 +83,12 @@ def test_a_failed_port_moves_the_sets_that_need_it_and_the_right_to_write_is_giv
     pair.port(A, "0")
     done = pair.settle()
     assert in_order(
-        done, f"front-md11 notify {B}", f"front-md11 demote {A}", f"md11 stop {A}", f"md11 start {B}", f"front-md11 promote {B}"
+        done,
+        f"front-md11 notify {B}",
+        f"front-md11 demote {A}",
+        f"md11 stop {A}",
+        f"md11 start {B}",
+        f"front-md11 promote {B}",
     )
     assert done.index(f"front-md11 notify {A}") < done.index(f"front-md11 demote {A}")
     assert f"front-md11 notify {A}" in done[done.index(f"front-md11 promote {B}") :]  # who attaches as the remote side
@@ -89,7 +107,9 @@ def test_a_dead_controllers_disks_are_claimed_after_its_fencing_and_before_its_s
     pair.port(A, "1")
     back = pair.settle()
     assert f"c1 start {A}" in back
-    assert not [act for act in back if act.startswith("md") and " monitor " not in act]  # D4: it comes back and activates nothing
+    assert not [
+        act for act in back if act.startswith("md") and " monitor " not in act
+    ]  # D4: it comes back and activates nothing
     assert pair.states()["md11"].whereabouts is Whereabouts.AWAY
     pair.event("node-fail", B)
     done = pair.settle()
@@ -112,7 +132,19 @@ def test_a_set_that_is_asked_home_goes_as_it_came(pair: Controllers) -> None:
 
 
 def test_a_set_with_another_port_stays(pair: Controllers) -> None:
-    words = ("--disks", "/dev/shelf/d6,/dev/shelf/d7", "--volume", "lun", "--home", A, "--export", "iscsi", "--port", "san2", "--yes")
+    words = (
+        "--disks",
+        "/dev/shelf/d6,/dev/shelf/d7",
+        "--volume",
+        "lun",
+        "--home",
+        A,
+        "--export",
+        "iscsi",
+        "--port",
+        "san2",
+        "--yes",
+    )
     assert call("create", "md12", *words).return_value == 0
     for node in (A, B):
         pair.port(node, "1", "san2")
@@ -123,10 +155,23 @@ def test_a_set_with_another_port_stays(pair: Controllers) -> None:
 
 
 def test_files_follow_their_set(pair: Controllers) -> None:
-    words = ("--disks", "/dev/shelf/d6,/dev/shelf/d7", "--volume", "home", "--home", A, "--export", "nfs", "--address", "10.0.0.12/24")
+    words = (
+        "--disks",
+        "/dev/shelf/d6,/dev/shelf/d7",
+        "--volume",
+        "home",
+        "--home",
+        A,
+        "--export",
+        "nfs",
+        "--address",
+        "10.0.0.12/24",
+    )
     assert call("create", "md12", *words, "--port", "san1", "--yes").return_value == 0
     pair.settle()
     pair.port(A, "0")
     done = pair.settle()
     upwards = ["md12", "fs-md12-home", "export-md12-home", "VIP-12"]
-    assert in_order(done, *(f"{name} stop {A}" for name in reversed(upwards)), *(f"{name} start {B}" for name in upwards))
+    assert in_order(
+        done, *(f"{name} stop {A}" for name in reversed(upwards)), *(f"{name} start {B}" for name in upwards)
+    )

@@ -42,7 +42,9 @@ RESOURCES = f"""<primitive id="a" class="ocf" provider="pacemaker" type="Dummy" 
 NODES = f"""<node id="1" uname="node1" description="{XML}"><instance_attributes id="n1"><nvpair id="n1-1" name="place" value="{XML}"/>
 <nvpair id="n1-2" name="{XML}" value="1"/></instance_attributes></node><node id="2" uname="n{XML}"/>"""
 FAILED = f'exit-reason="{XML}"'
-STATES = state(1, lrm("1", ("a", history("a", rc=1, extra=FAILED)), ("b", history("b", "monitor", 1, 10_000, extra=FAILED)))) + state(2)
+STATES = state(
+    1, lrm("1", ("a", history("a", rc=1, extra=FAILED)), ("b", history("b", "monitor", 1, 10_000, extra=FAILED)))
+) + state(2)
 OPTIONS = f'<nvpair id="o-1" name="cluster-name" value="{XML}"/><nvpair id="o-2" name="{XML}" value="{XML}"/>'
 LOCATION = '<rsc_location id="l" rsc="a" node="node1" score="-INFINITY"/>'
 
@@ -88,7 +90,13 @@ def file(tmp_path: Path) -> Path:
         f'<transient_attributes id="1"><instance_attributes id="t"><nvpair id="t-1" name="seen" value="{XML}"/>'
         f'<nvpair id="t-2" name="{XML}" value="{XML}"/></instance_attributes></transient_attributes>'
     )
-    text = two_nodes(RESOURCES, nodes=NODES, options=OPTIONS, constraints=LOCATION, states=STATES.replace("<lrm ", f"{transient}<lrm ", 1))
+    text = two_nodes(
+        RESOURCES,
+        nodes=NODES,
+        options=OPTIONS,
+        constraints=LOCATION,
+        states=STATES.replace("<lrm ", f"{transient}<lrm ", 1),
+    )
     path = tmp_path / "cib.xml"
     who = f'<cib update-origin="{XML}" update-user="{XML}" update-client="{XML}" cib-last-written="{XML}" '.encode()
     path.write_bytes(text.replace(b"<cib ", who, 1))
@@ -125,7 +133,9 @@ def test_the_text_itself_is_still_there(file: Path) -> None:
     assert r"\x9b31m\u202egnirts\u2028\x85primitive" in shown(file, "crm_mon -1 -A")[0]
 
 
-@pytest.mark.parametrize("command", ["cibadmin -Q", "crm_mon --output-as=xml", "crm configure show xml", "crm_resource -q -r a"])
+@pytest.mark.parametrize(
+    "command", ["cibadmin -Q", "crm_mon --output-as=xml", "crm configure show xml", "crm_resource -q -r a"]
+)
 def test_a_terminal_gets_a_document_that_says_the_same(file: Path, command: str) -> None:
     plain, there = shown(file, command)[0], shown(file, command, at_a_terminal=True)[0]
     assert UNSEEN.search(plain) and not UNSEEN.search(there)
@@ -136,9 +146,14 @@ def test_a_terminal_gets_a_document_that_says_the_same(file: Path, command: str)
 
 @pytest.mark.parametrize(
     "command",
-    ["crm_attribute -t nodes -N node1 -n place -G -q", "crm_resource -r a -g state", "crm_resource -r a -m -g priority",
-     "crm configure get_property cluster-name", "crm resource meta a show priority"],
-)  # fmt: skip
+    [
+        "crm_attribute -t nodes -N node1 -n place -G -q",
+        "crm_resource -r a -g state",
+        "crm_resource -r a -m -g priority",
+        "crm configure get_property cluster-name",
+        "crm resource meta a show priority",
+    ],
+)
 def test_scripts_get_a_value_as_it_is(file: Path, command: str) -> None:
     assert shown(file, command)[0] == f"{HOSTILE}\n"
     assert shown(file, command, at_a_terminal=True)[0] == f"{one_line(HOSTILE)}\n"
@@ -169,15 +184,32 @@ def test_a_listing_that_is_loaded_again_says_the_same(file: Path, tmp_path: Path
 
 def test_what_a_manager_tells_forges_nothing(tmp_path: Path) -> None:
     fence = protocol.FenceRecord(
-        id="f", target="node2", action="off", client=HOSTILE, origin=HOSTILE, executor="node1", device=HOSTILE, state="success",
-        reason=HOSTILE, cause=f"a of {HOSTILE}", began_at=1_799_999_000, ended_at=1_799_999_010,
-    )  # fmt: skip
+        id="f",
+        target="node2",
+        action="off",
+        client=HOSTILE,
+        origin=HOSTILE,
+        executor="node1",
+        device=HOSTILE,
+        state="success",
+        reason=HOSTILE,
+        cause=f"a of {HOSTILE}",
+        began_at=1_799_999_000,
+        ended_at=1_799_999_010,
+    )
     with FakeManager(str(tmp_path)) as manager:
         manager.fences, manager.banners = (fence, msgspec.structs.replace(fence, id="g", state="failed")), (HOSTILE,)
         for command in (
-            "crm_mon -1 -m 3", "crm_mon -1 -m 3 --show-detail", "crm status", "stonith_admin --history=*", "stonith_admin -H * -V",
-            "crm history takeovers", "crm history timeline", "crm cluster status", "crm cluster health",
-        ):  # fmt: skip
+            "crm_mon -1 -m 3",
+            "crm_mon -1 -m 3 --show-detail",
+            "crm status",
+            "stonith_admin --history=*",
+            "stonith_admin -H * -V",
+            "crm history takeovers",
+            "crm history timeline",
+            "crm cluster status",
+            "crm cluster health",
+        ):
             name, *args = command.split()
             call, out, err = captured(name, *args, environ={"QUORATE_RUN": str(tmp_path), "USER": "root"})
             cli.execute(call)
@@ -187,10 +219,33 @@ def test_what_a_manager_tells_forges_nothing(tmp_path: Path) -> None:
 
 
 def test_what_an_arbiter_says_is_one_line() -> None:
-    row = {"name": "lock", "kind": "lock", "nature": "vote", "votes": 1, "hold": False, "word": "", "counts": False, "last": "silent",
-           "last_ms": 0, "holder": "", "detail": HOSTILE}  # fmt: skip
-    facts = {"votes": 1, "expected": 2, "needed": 2, "tie_breaker": "", "dc": "n1", "node": "n1", "deliberating": False, "missing": [],
-             "arbiters": [row], "postponed": [], "words": {}, "lapses": []}  # fmt: skip
+    row = {
+        "name": "lock",
+        "kind": "lock",
+        "nature": "vote",
+        "votes": 1,
+        "hold": False,
+        "word": "",
+        "counts": False,
+        "last": "silent",
+        "last_ms": 0,
+        "holder": "",
+        "detail": HOSTILE,
+    }
+    facts = {
+        "votes": 1,
+        "expected": 2,
+        "needed": 2,
+        "tie_breaker": "",
+        "dc": "n1",
+        "node": "n1",
+        "deliberating": False,
+        "missing": [],
+        "arbiters": [row],
+        "postponed": [],
+        "words": {},
+        "lapses": [],
+    }
     assert not forges(describe(facts))
 
 

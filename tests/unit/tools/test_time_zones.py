@@ -37,13 +37,20 @@ def run(file: Path, zone: str, *words: str) -> tuple[int, str]:
     return cli.execute(call), out.getvalue() + err.getvalue()
 
 
-@pytest.mark.parametrize(("rule", "zone", "date", "holds"), [
-    ("night", "Asia/Shanghai", "2026-12-20 03:00", True), ("night", "Asia/Shanghai", "2026-12-20 12:00", False),
-    ("night", "Europe/Berlin", "2026-12-20 05:59:59", True), ("night", "Europe/Berlin", "2026-12-20 06:00", False),
-    ("night", "Europe/Berlin", "2026-12-20 03:00Z", True),  # what is written is what the clock on the wall shows
-    ("evening", "Asia/Shanghai", "2026-12-20 13:00Z", True), ("evening", "UTC", "2026-12-20 13:00Z", False),
-    ("evening", "America/New_York", "2026-12-21 01:30Z", True), ("evening", "America/New_York", "2026-12-20 21:00Z", False),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("rule", "zone", "date", "holds"),
+    [
+        ("night", "Asia/Shanghai", "2026-12-20 03:00", True),
+        ("night", "Asia/Shanghai", "2026-12-20 12:00", False),
+        ("night", "Europe/Berlin", "2026-12-20 05:59:59", True),
+        ("night", "Europe/Berlin", "2026-12-20 06:00", False),
+        ("night", "Europe/Berlin", "2026-12-20 03:00Z", True),  # what is written is what the clock on the wall shows
+        ("evening", "Asia/Shanghai", "2026-12-20 13:00Z", True),
+        ("evening", "UTC", "2026-12-20 13:00Z", False),
+        ("evening", "America/New_York", "2026-12-21 01:30Z", True),
+        ("evening", "America/New_York", "2026-12-20 21:00Z", False),
+    ],
+)
 def test_rules_hold_by_the_callers_clock(directory: Path, rule: str, zone: str, date: str, holds: bool) -> None:
     code, told = run(directory / rule, zone, "crm_rule", "-c", "-r", "r", "-d", date)
     assert (code == 0) == holds, told
@@ -56,14 +63,22 @@ def test_the_present_is_local_too(directory: Path) -> None:
     text = (directory / "night").read_text().replace('years="2026" hours="0-5"', 'hours="0-11"')
     (directory / "now").write_text(text)
     stopped = [
-        "start on n1" not in run(directory / "now", zone, "crm_simulate", "-S", "-x", "now")[1] for zone in ("<AAA>0", "<BBB>12")
+        "start on n1" not in run(directory / "now", zone, "crm_simulate", "-S", "-x", "now")[1]
+        for zone in ("<AAA>0", "<BBB>12")
     ]
     assert sorted(stopped) == [False, True]
 
 
 def test_a_spec_says_on_which_side_of_it_a_date_is(directory: Path) -> None:
-    found = [run(directory / "night", "UTC", "crm_rule", "-c", "-r", "r", "-d", f"{year}-12-20 12:00") for year in (2025, 2026, 2027)]
-    assert found == [(111, "Rule r has not yet taken effect\n"), (110, "Rule r is expired\n"), (110, "Rule r is expired\n")]
+    found = [
+        run(directory / "night", "UTC", "crm_rule", "-c", "-r", "r", "-d", f"{year}-12-20 12:00")
+        for year in (2025, 2026, 2027)
+    ]
+    assert found == [
+        (111, "Rule r has not yet taken effect\n"),
+        (110, "Rule r is expired\n"),
+        (110, "Rule r is expired\n"),
+    ]
 
 
 def test_the_tool_server_shows_times_in_the_callers_zone(tmp_path: Path) -> None:
@@ -80,7 +95,12 @@ def test_the_tool_server_shows_times_in_the_callers_zone(tmp_path: Path) -> None
     client.symlink_to(Path(__file__).parents[3] / "scripts" / "quorate-command")
     try:
         shown = [
-            subprocess.run([str(client)], env={**os.environ, "QUORATE_RUN": str(tmp_path), "TZ": zone}, capture_output=True, check=True)
+            subprocess.run(
+                [str(client)],
+                env={**os.environ, "QUORATE_RUN": str(tmp_path), "TZ": zone},
+                capture_output=True,
+                check=True,
+            )
             for zone in ("Asia/Shanghai", "UTC")
         ]
     finally:

@@ -19,11 +19,20 @@ STATUS = """<cib admin_epoch="0" epoch="1" num_updates="0"><configuration><crm_c
 <nvpair id="l" name="last-failure-web#start_0" value="{0}"/></instance_attributes></transient_attributes></node_state>
 <tickets><ticket_state id="T" granted="true" last-granted="{0}"/></tickets></status></cib>"""
 COMMANDS = (
-    "crm_mon -1 -A -c -f -o -t", "crm_mon -1 --include=all --output-as=xml", "crm_mon -1 --include=all --output-as=html",
-    "crm_resource --list-operations", "crm_resource --list-all-operations", "crm_resource --list-operations --output-as=xml",
-    "crm_resource --why", "crm_ticket -L", "crm_ticket -l", "crm_ticket -L --output-as=xml", "crm_failcount -G -r web -N n1",
-    "crm status full", "crm resource status web",
-)  # fmt: skip
+    "crm_mon -1 -A -c -f -o -t",
+    "crm_mon -1 --include=all --output-as=xml",
+    "crm_mon -1 --include=all --output-as=html",
+    "crm_resource --list-operations",
+    "crm_resource --list-all-operations",
+    "crm_resource --list-operations --output-as=xml",
+    "crm_resource --why",
+    "crm_ticket -L",
+    "crm_ticket -l",
+    "crm_ticket -L --output-as=xml",
+    "crm_failcount -G -r web -N n1",
+    "crm status full",
+    "crm resource status web",
+)
 
 
 @pytest.mark.parametrize("number", ["9" * 19, "9" * 5_000, "-" + "9" * 19], ids=range(3))

@@ -22,11 +22,24 @@ from tests.unit.doctor.states import APP, POWER, State, cluster, resource, up
 GIB = 1024
 STATE = cluster(up("power", "app"), up("db"), size=2, resources=APP + resource("db") + POWER)
 TOLD = (
-    NodeUsage(node="n1", total_mib=64 * GIB, others_mib=4 * GIB, cpus=8,
-              services=(ServiceUsage(name="app", memory_mib=20 * GIB, peak_mib=30 * GIB, cpu_percent=150),)),
-    NodeUsage(node="n2", total_mib=64 * GIB, others_mib=4 * GIB, cpus=8, services=(
-        ServiceUsage(name="db", memory_mib=37 * GIB, peak_mib=37 * GIB), ServiceUsage(name="gone", memory_mib=0, peak_mib=9))),
-)  # fmt: skip
+    NodeUsage(
+        node="n1",
+        total_mib=64 * GIB,
+        others_mib=4 * GIB,
+        cpus=8,
+        services=(ServiceUsage(name="app", memory_mib=20 * GIB, peak_mib=30 * GIB, cpu_percent=150),),
+    ),
+    NodeUsage(
+        node="n2",
+        total_mib=64 * GIB,
+        others_mib=4 * GIB,
+        cpus=8,
+        services=(
+            ServiceUsage(name="db", memory_mib=37 * GIB, peak_mib=37 * GIB),
+            ServiceUsage(name="gone", memory_mib=0, peak_mib=9),
+        ),
+    ),
+)
 
 
 class Known(OfflineBackend):
@@ -78,7 +91,9 @@ def test_json_lists_the_services_and_the_losses_that_do_not_fit(file: Path) -> N
     code, text = asked("--json")
     told = json.loads(text)
     assert code == 1 and [each["lost"] for each in told["too_full"]] == ["n2", "n1"]
-    assert told["nodes"][0]["services"] == [{"name": "app", "memory_mib": 20 * GIB, "peak_mib": 30 * GIB, "processors": 1.5}]
+    assert told["nodes"][0]["services"] == [
+        {"name": "app", "memory_mib": 20 * GIB, "peak_mib": 30 * GIB, "processors": 1.5}
+    ]
 
 
 def test_utilization_is_filled_on_request(file: Path) -> None:

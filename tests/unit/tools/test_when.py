@@ -23,19 +23,37 @@ def in_utc(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 
 @pytest.mark.parametrize(
     ("text", "back"),
-    [("2h", 7200), ("-90s", 90), ("30min", 1800), ("1d", 86400), ("now", 0), ("10m", 600), ("2 hours ago", 7200),
-     ("1 week ago", 7 * 86400), (" 3  Days ago ", 3 * 86400)],
-)  # fmt: skip
+    [
+        ("2h", 7200),
+        ("-90s", 90),
+        ("30min", 1800),
+        ("1d", 86400),
+        ("now", 0),
+        ("10m", 600),
+        ("2 hours ago", 7200),
+        ("1 week ago", 7 * 86400),
+        (" 3  Days ago ", 3 * 86400),
+    ],
+)
 def test_a_span_counts_back_from_now(text: str, back: int) -> None:
     assert parse_time(text, NOON) == NOON - back
 
 
 @pytest.mark.parametrize(
     ("text", "back"),
-    [("2026-11-21 12:00:00", 0), ("2026-11-21T12:00", 0), ("2026-11-21", 12 * 3600), ("12:00", 0), ("today 11:00", 3600),
-     ("yesterday 18:00", 18 * 3600), ("yesterday", 36 * 3600), ("Friday at 18:00", 18 * 3600), ("last saturday 12:00", 7 * 86400),
-     ("sunday", 6 * 86400 + 12 * 3600)],
-)  # fmt: skip
+    [
+        ("2026-11-21 12:00:00", 0),
+        ("2026-11-21T12:00", 0),
+        ("2026-11-21", 12 * 3600),
+        ("12:00", 0),
+        ("today 11:00", 3600),
+        ("yesterday 18:00", 18 * 3600),
+        ("yesterday", 36 * 3600),
+        ("Friday at 18:00", 18 * 3600),
+        ("last saturday 12:00", 7 * 86400),
+        ("sunday", 6 * 86400 + 12 * 3600),
+    ],
+)
 def test_a_moment_is_read_in_each_spelling(text: str, back: int) -> None:
     assert parse_time(text, NOON) == NOON - back
 

@@ -31,7 +31,9 @@ class Driven:
         return self.answers.get(self._number)
 
     def notify(self, kind: str, operation: str, node: str, successor: str = "") -> int | None:
-        return self.ask("notify", notice=Notice(is_before=kind == "pre", operation=operation, nodes=(node,)), successor=successor)
+        return self.ask(
+            "notify", notice=Notice(is_before=kind == "pre", operation=operation, nodes=(node,)), successor=successor
+        )
 
     def look(self, **seen: object) -> None:
         self.tell(interface.Looked(**{"flows": self.front.facts.flows, **seen}))  # type: ignore[arg-type]
@@ -97,4 +99,6 @@ def _after(step: interface.Step, facts: Facts) -> Facts:
 
 
 REAL = Facts(exists=True, table=Table.REAL, is_open=True, lends=True, best="n1", is_sized=True)
-REMOTE = Facts(exists=True, table=Table.REMOTE, is_open=True, session="n2", session_works=True, best="n2", is_sized=True)
+REMOTE = Facts(
+    exists=True, table=Table.REMOTE, is_open=True, session="n2", session_works=True, best="n2", is_sized=True
+)

@@ -71,7 +71,9 @@ class FakeSystem(System):
         assert self.peer is not None
         lent = [name for name in self.peer.list("/sys/kernel/config/target/iscsi") if ":lent-" in name]
         session = self.root / "sys/class/iscsi_session/session1"
-        record = self.path(f"/etc/iscsi/nodes/{command[4]}/{command[6].replace(':', ',')}") if command[2] == "node" else None
+        record = (
+            self.path(f"/etc/iscsi/nodes/{command[4]}/{command[6].replace(':', ',')}") if command[2] == "node" else None
+        )
         if record and command[-1] == "new":
             record.parent.mkdir(parents=True)
             record.write_text(f"# BEGIN\nnode.name = {command[4]}\n# END\n")
@@ -98,7 +100,9 @@ class FakeSystem(System):
         self.make("/sys/class/iscsi_session/session1/device/target3:0:0/3:0:0:0/block/sdz")
         self.add_block("sdz")
 
-    def targets(self, address: str, port: int, initiator: str, reach_seconds: float, seconds: float) -> list[str] | None:
+    def targets(
+        self, address: str, port: int, initiator: str, reach_seconds: float, seconds: float
+    ) -> list[str] | None:
         return None if self.peer is None else self.peer.list("/sys/kernel/config/target/iscsi")
 
     def write(self, name: str, value: str) -> None:

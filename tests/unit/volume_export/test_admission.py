@@ -39,7 +39,9 @@ def test_a_target_is_never_open_to_those_who_are_not_on_the_list(front: tuple[Fa
     assert not system.exists(GROUP)
 
 
-def test_who_is_taken_off_the_list_loses_the_session(front: tuple[FakeSystem, Operations], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_who_is_taken_off_the_list_loses_the_session(
+    front: tuple[FakeSystem, Operations], monkeypatch: pytest.MonkeyPatch
+) -> None:
     system, operations = front
     take(operations, interface.Create())
     assert settings(system) == ("1", "0")

@@ -31,13 +31,18 @@ class Target:
     def _serve(self) -> None:
         connection = self._listener.accept()[0]
         with connection, connection.makefile("rb") as file:
-            pieces = [b"TargetName=%s\0TargetAd" % NAMES[0].encode(), b"dress=127.0.0.1:3261,1\0TargetName=%s\0" % NAMES[1].encode()]
+            pieces = [
+                b"TargetName=%s\0TargetAd" % NAMES[0].encode(),
+                b"dress=127.0.0.1:3261,1\0TargetName=%s\0" % NAMES[1].encode(),
+            ]
             while header := file.read(48):
                 code, flags, length = struct.unpack_from(">BBxxI", header)
                 self.heard += file.read(length + -length % 4)[:length].decode().split("\0")[:-1]
                 if code & 0x3F == 3:
                     status = 0x0201 if self._refuses else 0
-                    connection.sendall(struct.pack(">BBxxI8s4x4xIIIH10x", 0x23, flags, 0, header[8:16], 7, 1, 9, status))
+                    connection.sendall(
+                        struct.pack(">BBxxI8s4x4xIIIH10x", 0x23, flags, 0, header[8:16], 7, 1, 9, status)
+                    )
                     continue
                 data, last = pieces.pop(0), 0 if pieces else 0x80
                 tag = 0xFFFFFFFF if last else 5
@@ -54,7 +59,10 @@ def target() -> Iterator[Target]:
 
 def test_all_targets_are_told(target: Target) -> None:
     assert targets("127.0.0.1", target.port, "iqn.x:borrower", PATIENCE_SECONDS, PATIENCE_SECONDS) == NAMES
-    assert target.heard[:2] == ["InitiatorName=iqn.x:borrower", "SessionType=Discovery"] and target.heard[-1] == "SendTargets=All"
+    assert (
+        target.heard[:2] == ["InitiatorName=iqn.x:borrower", "SessionType=Discovery"]
+        and target.heard[-1] == "SendTargets=All"
+    )
 
 
 def test_a_login_that_is_refused() -> None:

@@ -43,7 +43,9 @@ class Node:
         self.keeper = threading.Thread()
 
     def start_keeper(self) -> None:
-        keeper = Keeper(self.run / "fronts", lambda volume, node: Operations(self.system, volume, node), FakeSight(), completed)  # type: ignore[arg-type]
+        keeper = Keeper(
+            self.run / "fronts", lambda volume, node: Operations(self.system, volume, node), FakeSight(), completed
+        )  # type: ignore[arg-type]
         listener = keeper.open()
         self.keeper = threading.Thread(target=keeper.run, args=(listener,), daemon=True)
         self.keeper.start()
@@ -77,14 +79,25 @@ def test_the_life_of_a_front(node: Node) -> None:
     assert not node.keeper.is_alive() and os.listdir(node.run / "fronts") == []
 
 
-def test_a_known_front_needs_one_question_and_most_notifications_none(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("quorate.host.volume_export.keeper.IDLE_NS", PATIENCE_SECONDS * SECOND)  # the next action may come late
+def test_a_known_front_needs_one_question_and_most_notifications_none(
+    node: Node, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(
+        "quorate.host.volume_export.keeper.IDLE_NS", PATIENCE_SECONDS * SECOND
+    )  # the next action may come late
     node.start_keeper()
     assert node.agent("monitor", serial="wrong")[0] == 6  # it is asked for in full
     assert node.agent("start") == (0, "")
     assert node.agent("monitor", serial="wrong") == (0, "")
-    assert node.agent("monitor", CRM_meta_notify_inactive_resource='"') == (0, "")  # nothing that would have to be marked
-    told = {"CRM_meta_notify_type": "post", "CRM_meta_notify_operation": "promote", "CRM_meta_notify_promote_uname": "c2"}
+    assert node.agent("monitor", CRM_meta_notify_inactive_resource='"') == (
+        0,
+        "",
+    )  # nothing that would have to be marked
+    told = {
+        "CRM_meta_notify_type": "post",
+        "CRM_meta_notify_operation": "promote",
+        "CRM_meta_notify_promote_uname": "c2",
+    }
     assert node.agent("notify", **told) == (0, "")
     for name, value in {"type": "pre", "operation": "demote", "promote_uname": "c1 c2"}.items():
         assert node.agent("notify", **{**told, f"CRM_meta_notify_{name}": value, "set": ""}) == (0, "")
@@ -115,7 +128,9 @@ def test_the_command_starts_a_keeper_that_ends_by_itself(node: Node) -> None:
     """In the background; a second one finds the first."""
     environment = {**os.environ, "QUORATE_RUN": str(node.run)}
     for _ in range(2):
-        subprocess.run([sys.executable, "-m", "quorate.command", "fronts"], env=environment, check=True, timeout=PATIENCE_SECONDS)
+        subprocess.run(
+            [sys.executable, "-m", "quorate.command", "fronts"], env=environment, check=True, timeout=PATIENCE_SECONDS
+        )
         assert (node.run / "fronts/socket").exists()
     assert node.agent("monitor") == (7, "")
     until(lambda: not (node.run / "fronts/socket").exists())
@@ -132,7 +147,9 @@ def test_a_keeper_waits_for_the_slow_agent_that_has_started_it(node: Node, monke
     assert not node.keeper.is_alive()
 
 
-def test_a_keeper_does_not_end_before_the_last_agent_has_its_answer(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_keeper_does_not_end_before_the_last_agent_has_its_answer(
+    node: Node, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """A stop may take longer than a keeper without a front stays."""
     sent: list[object] = []
 
@@ -193,7 +210,11 @@ def test_what_the_clone_needs(node: Node) -> None:
 def test_metadata() -> None:
     done = subprocess.run([AGENT, "meta-data"], capture_output=True, check=True)
     root = ElementTree.fromstring(done.stdout)
-    assert {each.get("name") for each in root.iter("parameter") if each.get("required") == "1"} == {"set", "volume", "serial"}
+    assert {each.get("name") for each in root.iter("parameter") if each.get("required") == "1"} == {
+        "set",
+        "volume",
+        "serial",
+    }
     assert {"promote", "demote", "notify"} <= {each.get("name") for each in root.iter("action")}
 
 

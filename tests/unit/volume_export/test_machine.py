@@ -224,7 +224,13 @@ def test_a_stop_is_given_several_attempts() -> None:
 
 
 def test_what_notifications_say() -> None:
-    given = {"type": "post", "operation": "promote", "promote_uname": "n2", "promoted_uname": "n1 n2", "demote_uname": "n1"}
+    given = {
+        "type": "post",
+        "operation": "promote",
+        "promote_uname": "n2",
+        "promoted_uname": "n1 n2",
+        "demote_uname": "n1",
+    }
     environment = {f"OCF_RESKEY_CRM_meta_notify_{name}": value for name, value in given.items()}
     assert notice_in(environment) == Notice(is_before=False, operation="promote", nodes=("n2",))
     assert owner_in(environment, "n3") == "n2" and owner_in(environment, "n2") == ""

@@ -30,10 +30,15 @@ def test_a_table_is_loaded_as_one_target(asked: list[tuple[int, bytes]]) -> None
     mapper.load("front-md11-lun", LINE + "\n")
     ((request, sent),) = asked
     assert request == 0xC138FD09  # DM_TABLE_LOAD on 64 bits
-    assert sent[:12] == bytes([4, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0]) and int.from_bytes(sent[12:16], "little") == len(sent)
+    assert sent[:12] == bytes([4, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0]) and int.from_bytes(sent[12:16], "little") == len(
+        sent
+    )
     assert sent[48:63] == b"front-md11-lun\0"
     assert int.from_bytes(sent[20:24], "little") == 1 and int.from_bytes(sent[320:328], "little") == 1048576
-    assert sent[336:352].rstrip(b"\0") == b"multipath" and sent[352:].rstrip(b"\0").decode() == LINE.partition("multipath ")[2]
+    assert (
+        sent[336:352].rstrip(b"\0") == b"multipath"
+        and sent[352:].rstrip(b"\0").decode() == LINE.partition("multipath ")[2]
+    )
 
 
 def test_requests_are_kept_when_a_device_stands_still(asked: list[tuple[int, bytes]]) -> None:
@@ -42,7 +47,9 @@ def test_requests_are_kept_when_a_device_stands_still(asked: list[tuple[int, byt
     assert [int.from_bytes(sent[28:32], "little") for _, sent in asked] == [1 << 1 | 1 << 10 | 1 << 11, 0]
 
 
-def test_the_first_target_is_told_as_dmsetup_does(monkeypatch: pytest.MonkeyPatch, asked: list[tuple[int, bytes]]) -> None:
+def test_the_first_target_is_told_as_dmsetup_does(
+    monkeypatch: pytest.MonkeyPatch, asked: list[tuple[int, bytes]]
+) -> None:
     mapper.load("a", LINE)
     sent = asked[0][1]
 

@@ -20,9 +20,12 @@ from .kernel import FakeSystem
 
 LIO = "/sys/kernel/config/target"
 VOLUME = Volume(
-    set="md11", volume="lun", serial="5e711000", inner={"c1": "10.1.0.1:3261", "c2": "10.1.0.2:3261"},
+    set="md11",
+    volume="lun",
+    serial="5e711000",
+    inner={"c1": "10.1.0.1:3261", "c2": "10.1.0.2:3261"},
     portals={"c1": ("10.0.0.1:3260",), "c2": ("10.0.0.2:3260",)},
-)  # fmt: skip
+)
 
 
 @pytest.fixture
@@ -46,13 +49,23 @@ def test_a_volume_is_served_and_lent_and_borrowed(pair: tuple[FakeSystem, FakeSy
     take(first, interface.Create(), real, interface.Prefer(node="c1"), interface.OpenSessions(), interface.Lend())
     facts = first.facts()
     assert (facts.table, facts.is_open, facts.lends, facts.best) == (Table.REAL, True, True, "c1")
-    assert one.tables["front-md11-lun"].startswith("0 1048576 multipath 3 queue_if_no_path queue_mode bio 0 1 1 round-robin")
+    assert one.tables["front-md11-lun"].startswith(
+        "0 1048576 multipath 3 queue_if_no_path queue_mode bio 0 1 1 round-robin"
+    )
     core = f"{LIO}/core/iblock_0/md11-lun"
     assert one.read(f"{core}/wwn/vpd_unit_serial") == "5e711000" and one.read(f"{core}/attrib/emulate_caw") == "0"
     assert one.exists("/var/target/pr")
-    assert all("DISABLE_DISK_RULES" in one.read(f"/run/udev/rules.d/{number}-quorate-front.rules") for number in (12, 56))
+    assert all(
+        "DISABLE_DISK_RULES" in one.read(f"/run/udev/rules.d/{number}-quorate-front.rules") for number in (12, 56)
+    )
 
-    take(second, interface.Create(), interface.Find(owner="c1"), interface.LogIn(owner="c1"), interface.Put(table=Table.REMOTE))
+    take(
+        second,
+        interface.Create(),
+        interface.Find(owner="c1"),
+        interface.LogIn(owner="c1"),
+        interface.Put(table=Table.REMOTE),
+    )
     facts = second.facts()
     assert (facts.table, facts.session, facts.session_works, facts.is_open) == (Table.REMOTE, "c1", True, False)
 
@@ -70,7 +83,9 @@ def test_a_volume_is_served_and_lent_and_borrowed(pair: tuple[FakeSystem, FakeSy
     assert not second.facts().exists and other.list(f"{LIO}/iscsi") == []
 
 
-def test_what_the_other_controller_lends_is_looked_at_again_when_it_has_its_volume(pair: tuple[FakeSystem, FakeSystem]) -> None:
+def test_what_the_other_controller_lends_is_looked_at_again_when_it_has_its_volume(
+    pair: tuple[FakeSystem, FakeSystem],
+) -> None:
     """Size and cache are read at the login, and the lender may not have its volume then. It lends nothing before it knows the size."""
     one, other = pair
     first, second = Operations(one, VOLUME, "c1"), Operations(other, VOLUME, "c2")
@@ -187,7 +202,9 @@ def test_disks_with_large_sectors_are_not_served(pair: tuple[FakeSystem, FakeSys
     take(first, interface.Put(table=Table.REAL))
 
 
-def test_a_keeper_that_died_within_a_change_leaves_no_table_that_nobody_approved(pair: tuple[FakeSystem, FakeSystem]) -> None:
+def test_a_keeper_that_died_within_a_change_leaves_no_table_that_nobody_approved(
+    pair: tuple[FakeSystem, FakeSystem],
+) -> None:
     one, _ = pair
     first = Operations(one, VOLUME, "c1")
     take(first, interface.Create(), interface.Put(table=Table.WAIT))
@@ -196,7 +213,9 @@ def test_a_keeper_that_died_within_a_change_leaves_no_table_that_nobody_approved
     assert first.facts().table is Table.WAIT and one.log[-2].startswith("resume")
 
 
-def test_sessions_that_end_late_count_as_closed(pair: tuple[FakeSystem, FakeSystem], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_sessions_that_end_late_count_as_closed(
+    pair: tuple[FakeSystem, FakeSystem], monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The kernel says that the target is enabled while requests wait, and they wait until the next step."""
     one, _ = pair
     first, released = Operations(one, VOLUME, "c1"), threading.Event()
@@ -227,7 +246,15 @@ def test_a_front_that_cannot_be_made_whole_leaves_nothing(pair: tuple[FakeSystem
 
 
 def test_the_state_of_a_path(pair: tuple[FakeSystem, FakeSystem], monkeypatch: pytest.MonkeyPatch) -> None:
-    one, said = pair[0], {"front-a": "1 A 0 1 0 253:5 F 1", "front-b": "1 A 0 1 0 8:16 A 0", "front-c": "0", "other": "1 A 0 1 0 8:32 F 0"}
+    one, said = (
+        pair[0],
+        {
+            "front-a": "1 A 0 1 0 253:5 F 1",
+            "front-b": "1 A 0 1 0 8:16 A 0",
+            "front-c": "0",
+            "other": "1 A 0 1 0 8:32 F 0",
+        },
+    )
     for number, name in enumerate(said):
         one.add_block(f"dm-{number}", mapped=name)
     monkeypatch.setattr(one, "mapper", lambda action, name: f"0 2048 multipath 2 0 0 0 1 {said[name]}")

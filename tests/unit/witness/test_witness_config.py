@@ -42,7 +42,7 @@ def test_the_example_can_be_used() -> None:
         ('certificate = "/etc/quorate/witness.crt"\n', "", "listen", "certificate and key belong together"),
         ("cut = true", "cuts = true", "line 12: clusters[1].cuts", "no such key"),
     ],
-)  # fmt: skip
+)
 def test_each_mistake_names_its_place_and_remedy(old: str, new: str, place: str, what: str) -> None:
     assert old in config.EXAMPLE
     with pytest.raises(SettingsError) as raised:
@@ -113,8 +113,12 @@ def test_a_node_with_two_feeds_is_without_power_when_it_is_rebooted(tmp_path: Pa
     both = node(config.Power(agent="fence_a"), config.Power(agent="fence_b"))
     assert asyncio.run(power.act(both, "reboot", settings)).is_done
     assert done.read_text().split("\n") == [
-        "fence_a action=off", "fence_b action=off", "fence_a action=on", "fence_b action=on", "",
-    ]  # fmt: skip
+        "fence_a action=off",
+        "fence_b action=off",
+        "fence_a action=on",
+        "fence_b action=on",
+        "",
+    ]
 
 
 def test_the_status_of_all_devices(tmp_path: Path) -> None:
@@ -184,7 +188,9 @@ def test_options_that_cannot_be_used_are_one_sentence(tmp_path: Path, options: d
 
 def fence(**given: str) -> subprocess.CompletedProcess[str]:
     lines = "".join(f"{name}={value}\n" for name, value in given.items())
-    return subprocess.run([str(AGENT)], input=lines, capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False)
+    return subprocess.run(
+        [str(AGENT)], input=lines, capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False
+    )
 
 
 def test_the_fence_agent_says_in_one_sentence_what_is_wrong(tmp_path: Path) -> None:
@@ -212,12 +218,19 @@ def test_the_unit_file_checks_before_it_runs() -> None:
     unit.optionxform = str  # type: ignore[assignment,method-assign]
     unit.read(AGENT.parents[2] / "systemd" / "quorate-witness.service")
     service = unit["Service"]
-    assert (service["ExecStartPre"], service["ExecStart"]) == ("/usr/sbin/quorate-witness check", "/usr/sbin/quorate-witness run")
+    assert (service["ExecStartPre"], service["ExecStart"]) == (
+        "/usr/sbin/quorate-witness check",
+        "/usr/sbin/quorate-witness run",
+    )
     assert service["StateDirectory"] == Path(config.STATE_DIR_DEFAULT).name
 
 
 def test_the_unit_file_hides_the_host_keys_and_leaves_the_files_of_the_ssh_client() -> None:
     lines = (AGENT.parents[2] / "systemd" / "quorate-witness.service").read_text().splitlines()
-    hidden = [path for line in lines if line.startswith("InaccessiblePaths=") for path in line.partition("=")[2].split()]
+    hidden = [
+        path for line in lines if line.startswith("InaccessiblePaths=") for path in line.partition("=")[2].split()
+    ]
     assert "-/etc/shadow" in hidden
-    assert {path for path in hidden if "ssh" in path} == {f"-/etc/ssh/ssh_host_{kind}_key" for kind in ("dsa", "ecdsa", "ed25519", "rsa")}
+    assert {path for path in hidden if "ssh" in path} == {
+        f"-/etc/ssh/ssh_host_{kind}_key" for kind in ("dsa", "ecdsa", "ed25519", "rsa")
+    }

@@ -32,9 +32,6 @@ def together(one: Witness, at: int = 0) -> None:
     one.report(state("n2", "n1", "n2"), at)
 
 
-# ---- who goes on --------------------------------------------------------------------------------------------------------
-
-
 @pytest.mark.parametrize(
     ("states", "sides", "winner"),
     [
@@ -49,7 +46,9 @@ def together(one: Witness, at: int = 0) -> None:
         ),  # how much does not count, only whether
     ],
 )
-def test_the_better_side_wins_in_any_order_of_asking(states: list[NodeState], sides: list[tuple[str, ...]], winner: str) -> None:
+def test_the_better_side_wins_in_any_order_of_asking(
+    states: list[NodeState], sides: list[tuple[str, ...]], winner: str
+) -> None:
     fresh = {each.node: each for each in states}
     asking = [Side(holder=members[0], members=members) for members in sides]
     for order in itertools.permutations(asking):
@@ -103,9 +102,6 @@ def test_a_winner_that_does_not_take_the_grant_blocks_nobody_for_long() -> None:
     one.enter(TWO, later)
     assert one.outcome("n2", later).wins is None  # a new contest
     assert one.outcome("n2", later + SETTLE).wins is True
-
-
-# ---- power --------------------------------------------------------------------------------------------------------------
 
 
 def test_the_losers_power_is_cut_once_for_each_boot() -> None:

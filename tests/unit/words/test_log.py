@@ -21,7 +21,13 @@ def reported() -> Iterator[tuple[str, str]]:
             for call in ast.walk(ast.parse(path.read_text())):
                 if not isinstance(call, ast.Call) or len(call.args) < 2:
                     continue
-                name = call.func.attr if isinstance(call.func, ast.Attribute) else call.func.id if isinstance(call.func, ast.Name) else ""
+                name = (
+                    call.func.attr
+                    if isinstance(call.func, ast.Attribute)
+                    else call.func.id
+                    if isinstance(call.func, ast.Name)
+                    else ""
+                )
                 severity, code = (each.value if isinstance(each, ast.Constant) else None for each in call.args[:2])
                 if name in TELLERS and severity in SEVERITIES and isinstance(code, str):
                     yield f"{path.relative_to(SOURCE)}:{call.lineno}", code

@@ -40,8 +40,11 @@ def said_places(paths: Iterable[Path]) -> dict[str, dict[str, int]]:
             continue  # to parse all files would take seconds
         for node in ast.walk(ast.parse(path.read_text())):
             if isinstance(node, ast.ClassDef):
-                fields = [(each.target.id, each.annotation) for each in node.body
-                          if isinstance(each, ast.AnnAssign) and isinstance(each.target, ast.Name)]  # fmt: skip
+                fields = [
+                    (each.target.id, each.annotation)
+                    for each in node.body
+                    if isinstance(each, ast.AnnAssign) and isinstance(each.target, ast.Name)
+                ]
                 found.setdefault(node.name, {}).update({name: -1 for name, kind in fields if is_for_sentences(kind)})
                 makers = [each for each in node.body if isinstance(each, ast.FunctionDef) and each.name == "__init__"]
             elif isinstance(node, ast.FunctionDef) and node.name != "__init__":

@@ -32,13 +32,23 @@ PARTS = {
     "disk": ("core/arbitration",),
     "doctor": ("core/doctor", "tools/doctor/gathering.py"),
     "drill": ("checks", "core/readiness", "host/readiness"),
-    "entry": ("console/access", "console/web", "console/process.py", "peer_requests/visitors", "host/alerts/answering.py"),
+    "entry": (
+        "console/access",
+        "console/web",
+        "console/process.py",
+        "peer_requests/visitors",
+        "host/alerts/answering.py",
+    ),
     "enrolment": ("model/messages/enrolment.py",),
     "errands": ("peer_requests", "model/messages/courier.py"),
     "flaws": ("model/reports.py", "model/sentences.py", "model/cib", "model/settings", "core/arbitration"),
     "history": ("model/state/history.py",),
     "keys": (
-        "model/files/authkey.py", "model/files/remote_key.py", "host/keys.py", "host/remote/daemon.py", "tools/node_files.py",
+        "model/files/authkey.py",
+        "model/files/remote_key.py",
+        "host/keys.py",
+        "host/remote/daemon.py",
+        "tools/node_files.py",
         "tools/enrolment/keys.py",
     ),
     "leases": ("model/arbiters",),
@@ -79,7 +89,12 @@ def trees_at(place: str) -> list[ast.Module]:
 def codes_of(part: str) -> set[str]:
     """All that the source names."""
     trees = trees_of(part)
-    texts = (node.value for tree in trees for node in ast.walk(tree) if isinstance(node, ast.Constant) and isinstance(node.value, str))
+    texts = (
+        node.value
+        for tree in trees
+        for node in ast.walk(tree)
+        if isinstance(node, ast.Constant) and isinstance(node.value, str)
+    )
     return {text.removeprefix(f"{part}.") for text in texts if text.startswith(f"{part}.") and " " not in text}
 
 
@@ -135,7 +150,9 @@ def test_each_language_has_the_same_tables_andfields_of(language: str) -> None:
 
 
 def test_every_finding_of_the_doctor_has_a_meaning() -> None:
-    assert set(CODES) == set(table("english", "findings")) and "more than 180 days ago" in in_words(meaning("fencing-test-old"))
+    assert set(CODES) == set(table("english", "findings")) and "more than 180 days ago" in in_words(
+        meaning("fencing-test-old")
+    )
 
 
 def test_fields_are_written_as_the_language_does() -> None:
@@ -147,7 +164,9 @@ def test_fields_are_written_as_the_language_does() -> None:
     many = in_words(say("doctor.no-monitor", names=tuple("abcdefgh")))
     assert many.startswith("a, b, c, d, e, f and 2 more have no monitor")
     why = say("doctor.same-card", card="eth0")
-    assert in_words(say("doctor.shared-path", one="a", other="b", why=why)).endswith("card eth0, so one cable carries both")
+    assert in_words(say("doctor.shared-path", one="a", other="b", why=why)).endswith(
+        "card eth0, so one cable carries both"
+    )
     assert "may take 1.5 s to stop" in in_words(say("doctor.lock-outrun", lock="l", needed_ms=1500, stop_ms=1000))
     assert in_words("as it came {x}") == "as it came {x}"
 
@@ -166,7 +185,9 @@ def test_a_sentence_of_another_release_may_have_no_words() -> None:
     assert has_words(say("manager.stranger", node="n1"), "chinese")
     assert not has_words(say("manager.stranger", name="n1"), "chinese")
     assert not has_words(say("manager.of-tomorrow"), "english") and not has_words(say("tomorrow.new"), "english")
-    assert not has_words(say("manager.unfenced-idle", node="n1", look=say("manager.of-tomorrow"), command=""), "english")
+    assert not has_words(
+        say("manager.unfenced-idle", node="n1", look=say("manager.of-tomorrow"), command=""), "english"
+    )
 
 
 @pytest.mark.parametrize("language", LANGUAGES)
@@ -175,7 +196,11 @@ def test_what_is_wrong_and_what_to_do_can_be_taken_apart(language: str) -> None:
     problem, remedy = problem_and_remedy(said)
     whole = in_words(said, language)
     assert has_words(problem, language) and has_words(remedy, language) and "\n" not in whole
-    assert "db. 2" in in_words(problem, language) and "halt" in in_words(remedy, language) and "halt" not in in_words(problem, language)
+    assert (
+        "db. 2" in in_words(problem, language)
+        and "halt" in in_words(remedy, language)
+        and "halt" not in in_words(problem, language)
+    )
     assert whole in [in_words(problem, language) + mark + in_words(remedy, language) for mark in (". ", "。")]
     assert problem_and_remedy("db. 2 waits") == ("db. 2 waits", "")
     assert problem_and_remedy(say("manager.not-synced")) == (say("manager.not-synced"), "")
@@ -190,7 +215,9 @@ def test_a_break_parts_each_template_in_all_languages_or_in_none() -> None:
 def test_texts_within_a_sentence_can_be_changed() -> None:
     inner = say("manager.names", names=("a", "b"), more="")
     changed = with_texts(say("manager.unfenced", node="n", services=inner, look="l", command="c"), str.upper)
-    assert changed == say("manager.unfenced", node="N", services=say("manager.names", names=("A", "B"), more=""), look="L", command="C")
+    assert changed == say(
+        "manager.unfenced", node="N", services=say("manager.names", names=("A", "B"), more=""), look="L", command="C"
+    )
 
 
 def test_why_a_text_is_no_value_of_an_option_is_told_in_every_language() -> None:

@@ -73,9 +73,15 @@ def check(environ: Mapping[str, str], status: StatusReply, cib: Cib, wanted: tup
             is_elsewhere = isinstance(said, Sentence) and said.code == ON_ANOTHER
             (notes if is_elsewhere else unseen).append(f"{node}, {names}: {in_words(said)}")
     return Checked(
-        services=found, nodes=tuple(answers), lacks=lacks(answers, details, now), unseen=tuple(unseen), at=now,
-        took_s=_now() - began, ports=tuple(dict.fromkeys(_ports(answers))), notes=tuple(notes),
-    )  # fmt: skip
+        services=found,
+        nodes=tuple(answers),
+        lacks=lacks(answers, details, now),
+        unseen=tuple(unseen),
+        at=now,
+        took_s=_now() - began,
+        ports=tuple(dict.fromkeys(_ports(answers))),
+        notes=tuple(notes),
+    )
 
 
 def _ports(answers: Mapping[str, Readiness]) -> Iterator[int]:

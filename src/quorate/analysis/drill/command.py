@@ -59,23 +59,46 @@ class DrilledCluster(msgspec.Struct, frozen=True):
 )
 @click.argument("names", nargs=-1, metavar="[SERVICE]...")
 @click.option(
-    "--check", "is_check", is_flag=True, help="Only ask each node whether it could start the services. Nothing is started or stopped."
+    "--check",
+    "is_check",
+    is_flag=True,
+    help="Only ask each node whether it could start the services. Nothing is started or stopped.",
 )
 @click.option("--hard", "is_hard", is_flag=True, help="Cut the power of the active node with its fence device.")
-@click.option("--to", "target", metavar="NODE", help="Move the service to this node. Default: the next one that may run it.")
 @click.option(
-    "--limit", "limit_s", type=click.IntRange(10, 86_400), metavar="SECONDS",
+    "--to", "target", metavar="NODE", help="Move the service to this node. Default: the next one that may run it."
+)
+@click.option(
+    "--limit",
+    "limit_s",
+    type=click.IntRange(10, 86_400),
+    metavar="SECONDS",
     help="After this time the service goes back, whatever happens. Default: 300; with --hard 900.",
 )
-@click.option("--ask", "program", metavar="PROGRAM", help="Measure with this command. It must end with 0 when the service answers.")
 @click.option(
-    "--report", "file", type=click.Path(dir_okay=False), help="Write a report to this file: HTML if its name ends with .html, else text."
+    "--ask",
+    "program",
+    metavar="PROGRAM",
+    help="Measure with this command. It must end with 0 when the service answers.",
+)
+@click.option(
+    "--report",
+    "file",
+    type=click.Path(dir_okay=False),
+    help="Write a report to this file: HTML if its name ends with .html, else text.",
 )
 @click.option("--json", "is_json", is_flag=True, help="With --check: print JSON.")
 @click.option("-y", "--yes", is_flag=True, help="Do not ask.")
 def drill(
-    names: tuple[str, ...], is_check: bool, is_hard: bool, target: str | None, limit_s: int | None, program: str | None, file: str | None,
-    is_json: bool, yes: bool,
+    names: tuple[str, ...],
+    is_check: bool,
+    is_hard: bool,
+    target: str | None,
+    limit_s: int | None,
+    program: str | None,
+    file: str | None,
+    is_json: bool,
+    yes: bool,
 ) -> int:
     """Find out whether another node could take over SERVICE, or really try it.
 
@@ -90,7 +113,16 @@ def drill(
             if is_check:
                 return _checked(cluster, names, is_json)
             limit = limit_s or (HARD_LIMIT_SECONDS if is_hard else LIMIT_SECONDS)
-            return _tried(cluster, names[0], is_hard=is_hard, target=target, limit_s=limit, program=program or "", file=file, yes=yes)
+            return _tried(
+                cluster,
+                names[0],
+                is_hard=is_hard,
+                target=target,
+                limit_s=limit,
+                program=program or "",
+                file=file,
+                yes=yes,
+            )
     except CommandFailed as failure:
         click.echo(f"quorate: {failure.message}", err=True)
         return int(failure.code)
@@ -106,7 +138,9 @@ def _cluster() -> Iterator[DrilledCluster]:
     call.environ = {**call.environ, "QUORATE_RUN": call.environ.get("QUORATE_RUN") or settings.run_dir}
     with closing(open_backend(call)) as backend:
         if not backend.live:
-            raise CommandFailed(Exit.UNIMPLEMENT_FEATURE, "A drill needs the running cluster: unset CIB_file and CIB_shadow")
+            raise CommandFailed(
+                Exit.UNIMPLEMENT_FEATURE, "A drill needs the running cluster: unset CIB_file and CIB_shadow"
+            )
         status = backend.status()
         try:
             yield DrilledCluster(backend, dict(call.environ), settings, status, Cib.parse(status.cib or b""))
@@ -127,11 +161,16 @@ def _checked(cluster: DrilledCluster, names: tuple[str, ...], is_json: bool) -> 
     return text.exit_code(checked)
 
 
-# ---- a takeover that is really tried ---------------------------------------------------------------------------------
-
-
 def _tried(
-    cluster: DrilledCluster, name: str, *, is_hard: bool, target: str | None, limit_s: int, program: str, file: str | None, yes: bool
+    cluster: DrilledCluster,
+    name: str,
+    *,
+    is_hard: bool,
+    target: str | None,
+    limit_s: int,
+    program: str,
+    file: str | None,
+    yes: bool,
 ) -> int:
     now = int(time.time())
     (service,) = services(cluster.cib, now, (name,))
@@ -152,7 +191,9 @@ def _tried(
     if chosen is None:
         for line in text.of_check(checked):
             click.echo(one_line(line))
-        return _refused([f"{service.id} would perhaps not start on {target or 'any other node'}; mend what is named above"])
+        return _refused(
+            [f"{service.id} would perhaps not start on {target or 'any other node'}; mend what is named above"]
+        )
     plan = _planned(cluster, DrillPlan(service=service, home=home, target=chosen, is_hard=is_hard, limit_s=limit_s))
     if DOWN in (plan.there_ms, plan.back_ms):
         return _refused([f"in the simulation {service.id} stays down; `quorate prove` says why"])
@@ -167,7 +208,9 @@ def _tried(
     return _carried_out(cluster, plan, checked, program, file)
 
 
-def _wrong(cluster: DrilledCluster, status: protocol.StatusReply, cib: Cib, service: DrilledService, is_hard: bool) -> list[str]:
+def _wrong(
+    cluster: DrilledCluster, status: protocol.StatusReply, cib: Cib, service: DrilledService, is_hard: bool
+) -> list[str]:
     """Why the service is not to be drilled at this moment."""
     now = int(time.time())
     wrong = list(objections(service, status, cib, now))
@@ -175,7 +218,9 @@ def _wrong(cluster: DrilledCluster, status: protocol.StatusReply, cib: Cib, serv
     if is_hard and not wrong:
         wrong += against_power_cut(home, status.node, _fencings(cluster), now)
     if not wrong and place_of(cib, now, service) is None:
-        wrong.append(f"{service.id} is being started or stopped, or a part of it has failed; `quorate explain {service.id}` says why")
+        wrong.append(
+            f"{service.id} is being started or stopped, or a part of it has failed; `quorate explain {service.id}` says why"
+        )
     return wrong or list(hindrances(service, home, status, cib, now, cluster.settings if is_hard else None))
 
 
@@ -212,7 +257,9 @@ def _fencings(cluster: DrilledCluster) -> dict[str, fencing_record.Tried]:
     except FileNotFoundError:
         return {}
     except OSError as error:
-        raise CommandFailed(Exit.INSUFFICIENT_PRIV, f"The record of fencings cannot be read: {error.strerror}; run as root") from None
+        raise CommandFailed(
+            Exit.INSUFFICIENT_PRIV, f"The record of fencings cannot be read: {error.strerror}; run as root"
+        ) from None
 
 
 def _planned(cluster: DrilledCluster, plan: DrillPlan) -> DrillPlan:
@@ -266,10 +313,13 @@ def _say(line: str) -> None:
 def _carried_out(cluster: DrilledCluster, plan: DrillPlan, checked: Checked, program: str, file: str | None) -> int:
     root = cluster.cib.root
     begun = Drill(
-        id=secrets.token_hex(6), service=plan.service.id, at=int(time.time()), is_hard=plan.is_hard,
+        id=secrets.token_hex(6),
+        service=plan.service.id,
+        at=int(time.time()),
+        is_hard=plan.is_hard,
         by=os.environ.get("SUDO_USER") or os.environ.get("USER") or "root",
         version=".".join(root.get(each) or "0" for each in ("admin_epoch", "epoch", "num_updates")),
-    )  # fmt: skip
+    )
     try:
         if words := shlex.split(program):
             require_trusted(words[0], command_paths(words))
@@ -278,7 +328,9 @@ def _carried_out(cluster: DrilledCluster, plan: DrillPlan, checked: Checked, pro
     client = ProbingClient(_addresses(cluster.cib, plan.service), checked.ports, program)
     is_measured = client.begin()
     if not is_measured and program:
-        return _refused([f"`{program}` fails while {plan.service.id} runs; it must end with 0 when the service answers"])
+        return _refused(
+            [f"`{program}` fails while {plan.service.id} runs; it must end with 0 when the service answers"]
+        )
     begun = msgspec.structs.replace(begun, client=client.name if is_measured else "")
     nodes = tuple(node.name for node in cluster.status.nodes if node.manager)
     drills.tell(cluster.environ, DrillRecord(drills=(begun,)), nodes)
@@ -286,14 +338,18 @@ def _carried_out(cluster: DrilledCluster, plan: DrillPlan, checked: Checked, pro
         with _stoppable():
             done = Trial(plan, cluster.backend, client if is_measured else None, _say).run(begun)
     except CommandFailed as failure:  # nothing was begun
-        drills.tell(cluster.environ, DrillRecord(drills=(msgspec.structs.replace(begun, outcome=failure.message),)), nodes)
+        drills.tell(
+            cluster.environ, DrillRecord(drills=(msgspec.structs.replace(begun, outcome=failure.message),)), nodes
+        )
         raise
     finally:
         client.close()
     drills.tell(cluster.environ, DrillRecord(drills=(done,)), nodes)
     for step in done.steps:
         what, origin, target, predicted, measured, took = text.row(step)
-        _say(f"{what + ':':<10} {origin} to {target}: no answer for {measured} (predicted {predicted}), complete after {took}")
+        _say(
+            f"{what + ':':<10} {origin} to {target}: no answer for {measured} (predicted {predicted}), complete after {took}"
+        )
     _say(f"Done: {plan.service.id} is back on {plan.home}" if done.is_done else f"NOT DONE: {done.outcome}")
     if file is not None:
         write = text.as_html if file.endswith((".html", ".htm")) else text.as_text
@@ -308,7 +364,9 @@ def _addresses(cib: Cib, service: DrilledService) -> list[str]:
     """The floating ones of the service."""
     found = []
     for primitive in cib.root.iter("primitive"):
-        if primitive.get("id") in service.parts and (primitive.get("type") or "").startswith(("IPaddr", "SharedAddress")):
+        if primitive.get("id") in service.parts and (primitive.get("type") or "").startswith(
+            ("IPaddr", "SharedAddress")
+        ):
             pairs = {pair.get("name"): pair.get("value") for pair in primitive.iterfind("instance_attributes/nvpair")}
             if pairs.get("ip"):
                 found.append(str(pairs["ip"]))

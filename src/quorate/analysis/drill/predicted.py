@@ -20,7 +20,9 @@ from .trial import DOWN
 SEEDS = (1,)  # a move and a power cut that is asked for have no races
 
 
-def predicted_ms(inputs: Inputs, service: DrilledService, begin: Callable[[ProvedCluster], None], hits: tuple[str, ...] = ()) -> int:
+def predicted_ms(
+    inputs: Inputs, service: DrilledService, begin: Callable[[ProvedCluster], None], hits: tuple[str, ...] = ()
+) -> int:
     """The longest time without one of the service's parts. -1: it cannot be played. `DOWN`: one of them stays down."""
     found = []
     for seed in SEEDS:
@@ -46,7 +48,9 @@ def by_move(service: DrilledService, home: str, target: str) -> Callable[[Proved
         cluster.watch.begin()
         serial, request = cluster.new_request("drill")
         data = etree.tostring(constraint)
-        cluster.ask(home, protocol.CibChange(serial=serial, request=request, kind="create", section="constraints", xml=data))
+        cluster.ask(
+            home, protocol.CibChange(serial=serial, request=request, kind="create", section="constraints", xml=data)
+        )
 
     return begin
 

@@ -101,7 +101,10 @@ def passed_by(before: Cib, cib: Cib, service: DrilledService, home: str) -> str 
     ran = {"promote", "demote"} if service.is_promotable else {"start", "stop"}
     for node in (name for name in service.nodes if name != home):
         new = [_entries(cib, node, part) - _entries(before, node, part) for part in service.parts]
-        if new and all({operation for _, operation, rc in part if rc == "0"} & ran and {rc for *_, rc in part} == {"0"} for part in new):
+        if new and all(
+            {operation for _, operation, rc in part if rc == "0"} & ran and {rc for *_, rc in part} == {"0"}
+            for part in new
+        ):
             return node
     return None
 
@@ -137,7 +140,6 @@ def _is_barred(part: Resource, node: int) -> bool:
     return any(not str(reason.subject).startswith(BY_HAND) for reason in found)
 
 
-# ---- objections ------------------------------------------------------------------------------------------------------
 # Why a drill is not begun: it must never leave a service without a second place, nor begin where something else is going on.
 
 
@@ -179,7 +181,6 @@ def against_power_cut(home: str, own: str, tried: Mapping[str, Tried], now: int)
         yield f"{home} was last fenced more than {TEST_DAYS_MAX} days ago; test it first: stonith_admin --reboot {home}"
 
 
-# ---- what the scheduler would do -------------------------------------------------------------------------------------
 # Whether the cluster would really take a service over, as its scheduler decides it: standby, failures, bans and quorum count.
 
 
@@ -203,10 +204,14 @@ def _goes_to(service: DrilledService, home: str, node: str, cib: Cib, now: int) 
     parts = [part for part in primitives(top) if part.target_role is not Role.STOPPED] if top is not None else []
     if service.is_promotable:
         parts = [part for part in parts if part.next_role is Role.PROMOTED]
-    return bool(parts) and all(will_run(part) and part.assigned is not None and part.assigned.name == node for part in parts)
+    return bool(parts) and all(
+        will_run(part) and part.assigned is not None and part.assigned.name == node for part in parts
+    )
 
 
-def hindrances(service: DrilledService, home: str, status: StatusReply, cib: Cib, now: int, settings: Settings | None) -> Iterator[str]:
+def hindrances(
+    service: DrilledService, home: str, status: StatusReply, cib: Cib, now: int, settings: Settings | None
+) -> Iterator[str]:
     """The reasons why a drill could not move the service, or would harm the cluster. `settings`: for a power cut, which takes all that runs
     on `home`; None: the service only moves."""
     top = next((each for each in unpack(cib.root, now).resources if each.id == service.id), None)

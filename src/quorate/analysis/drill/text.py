@@ -77,7 +77,6 @@ def as_json(checked: Checked) -> str:
     )
 
 
-# ---- the report ------------------------------------------------------------------------------------------------------
 # The report of a drill, as text or HTML: for whoever wants to see that takeovers work.
 
 
@@ -91,7 +90,14 @@ def seconds(ms: int) -> str:
 
 def row(step: DrillStep) -> tuple[str, ...]:
     what = "takeover" if step.what == "take-over" else "return"
-    return (what, step.origin, step.target, seconds(step.predicted_ms), seconds(step.measured_ms), seconds(step.took_ms))
+    return (
+        what,
+        step.origin,
+        step.target,
+        seconds(step.predicted_ms),
+        seconds(step.measured_ms),
+        seconds(step.took_ms),
+    )
 
 
 def facts(drill: Drill, cluster: str, checked: Checked) -> Iterator[tuple[str, str]]:
@@ -118,9 +124,18 @@ def differences(drill: Drill, checked: Checked) -> Iterator[str]:
 def as_text(drill: Drill, cluster: str, checked: Checked) -> str:
     table: Sequence[tuple[str, ...]] = (_HEAD, *map(row, drill.steps))
     widths = [max(len(line[column]) for line in table) for column in range(len(_HEAD))]
-    lines = ["Drill of a takeover", "", *(f"{name + ':':<15}{value}" for name, value in facts(drill, cluster, checked)), ""]
+    lines = [
+        "Drill of a takeover",
+        "",
+        *(f"{name + ':':<15}{value}" for name, value in facts(drill, cluster, checked)),
+        "",
+    ]
     lines += ["  ".join(cell.ljust(width) for cell, width in zip(line, widths, strict=True)).rstrip() for line in table]
-    lines += ["", "Not as expected:", *(f"- {each}" for each in differences(drill, checked))] if any(differences(drill, checked)) else []
+    lines += (
+        ["", "Not as expected:", *(f"- {each}" for each in differences(drill, checked))]
+        if any(differences(drill, checked))
+        else []
+    )
     return "\n".join(lines) + "\n"
 
 

@@ -27,7 +27,6 @@ from quorate.tools.failure import CommandFailed
 
 from .services import DrilledService, passed_by, place_of
 
-# ---- the client ------------------------------------------------------------------------------------------------------
 # A client of the service, for as long as a drill lasts: how long it gets no answer.
 # It connects to the service's addresses, as a client does. A port that refuses has answered: the address is there. Whoever wants to know
 # more gives a program that asks the service itself. How long that usually takes is no outage; but it may wait by itself until the service
@@ -68,7 +67,9 @@ class ProbingClient:
 
     def begin(self) -> bool:
         """Begin to ask the service. False: there is nothing to ask, or it does not answer even now."""
-        self._targets = [(address, port) for address in self._addresses for port in self._ports if self._connects(address, port)]
+        self._targets = [
+            (address, port) for address in self._addresses for port in self._ports if self._connects(address, port)
+        ]
         if not self._targets:
             self._needs_port = False
             self._targets = [(address, _CLOSED_PORT) for address in self._addresses]
@@ -122,7 +123,12 @@ class ProbingClient:
     def _is_answered(self) -> bool:
         if self._program:
             try:
-                return run(self._program, loads=command_paths(self._program), environ=os.environ, seconds=PROGRAM_SECONDS).code == 0
+                return (
+                    run(
+                        self._program, loads=command_paths(self._program), environ=os.environ, seconds=PROGRAM_SECONDS
+                    ).code
+                    == 0
+                )
             except NotChecked:
                 return False  # the command has refused such a program with the reason, unless it was changed since
         return all(self._connects(address, port) for address, port in self._targets)
@@ -135,9 +141,6 @@ class ProbingClient:
             return not self._needs_port
         except OSError:
             return False
-
-
-# ---- the drill -------------------------------------------------------------------------------------------------------
 
 
 LOOK_SECONDS = 0.5
@@ -167,7 +170,9 @@ class DrillPlan(msgspec.Struct, frozen=True, kw_only=True):
 class Trial:
     """One drill, which moves a service to another node and back. `say`: a line for people about each step."""
 
-    def __init__(self, plan: DrillPlan, backend: Backend, client: ProbingClient | None, say: Callable[[str], None]) -> None:
+    def __init__(
+        self, plan: DrillPlan, backend: Backend, client: ProbingClient | None, say: Callable[[str], None]
+    ) -> None:
         self._plan = plan
         self._backend = backend
         self._client = client
@@ -218,8 +223,6 @@ class Trial:
             return str(error)
         return "done"
 
-    # ---- the steps --------------------------------------------------------------------------------------------------
-
     def _begin(self) -> None:
         """The way home is committed before anything moves. Of two drills at once the second is refused."""
         plan, now = self._plan, int(time.time())
@@ -241,7 +244,13 @@ class Trial:
     def _way(self, target: str | None, turn: int) -> bytes:
         plan = self._plan
         return detour(
-            plan.service.id, plan.home, target, turn=turn, end=turn + HOME_SECONDS, promoted=plan.service.is_promotable, mark=self._mark
+            plan.service.id,
+            plan.home,
+            target,
+            turn=turn,
+            end=turn + HOME_SECONDS,
+            promoted=plan.service.is_promotable,
+            mark=self._mark,
         )
 
     def _there(self) -> DrillStep:
@@ -253,7 +262,9 @@ class Trial:
         else:
             self._say(f"{plan.service.id} moves from {plan.home} to {plan.target}")
         place = self._wait(
-            lambda place: place is not None and place != plan.home, f"no other node has taken over {plan.service.id}", before
+            lambda place: place is not None and place != plan.home,
+            f"no other node has taken over {plan.service.id}",
+            before,
         )
         self._at = place
         return self._measured("take-over", plan.home, place, plan.there_ms, began)
@@ -290,9 +301,14 @@ class Trial:
             while not self._client.is_served(since=arrived) and _now() < arrived + SILENT_SECONDS:
                 time.sleep(LOOK_SECONDS / 5)
         measured_ms = self._client.longest_ms() if self._client is not None else -1
-        return DrillStep(what=what, origin=origin, target=target, predicted_ms=predicted_ms, measured_ms=measured_ms, took_ms=took_ms)  # type: ignore[arg-type]
-
-    # ---- looking ----------------------------------------------------------------------------------------------------
+        return DrillStep(
+            what=what,
+            origin=origin,
+            target=target,
+            predicted_ms=predicted_ms,
+            measured_ms=measured_ms,
+            took_ms=took_ms,  # type: ignore[arg-type]
+        )
 
     def _place(self) -> str | None:
         cib: Cib = self._backend.cib()
@@ -308,10 +324,16 @@ class Trial:
             place = place_of(cib, int(time.time()), plan.service)
             if place is not None and is_right(place):
                 return place
-            if before is not None and place == plan.home and (between := passed_by(before, cib, plan.service, plan.home)):
+            if (
+                before is not None
+                and place == plan.home
+                and (between := passed_by(before, cib, plan.service, plan.home))
+            ):
                 return between
             if has_left and place == plan.home:
-                raise StoppedError(f"{late}, and the cluster has started it again on {place}; `quorate explain --incident` says why")
+                raise StoppedError(
+                    f"{late}, and the cluster has started it again on {place}; `quorate explain --incident` says why"
+                )
             has_left = has_left or place is None
             if _now() > until:
                 raise StoppedError(f"{late} within {plan.limit_s} s")

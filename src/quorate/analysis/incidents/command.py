@@ -29,7 +29,11 @@ def found_in(films: Sequence[Film], at_ns: int | None, resource: str | None) -> 
 
     around = 600 * SECOND
     end = len([film for film in films if at_ns is None or film.opening.wall_ns <= at_ns + around])
-    start = end - 1 if at_ns is None else max(0, len([film for film in films if film.opening.wall_ns <= at_ns - around]) - 1)
+    start = (
+        end - 1
+        if at_ns is None
+        else max(0, len([film for film in films if film.opening.wall_ns <= at_ns - around]) - 1)
+    )
     while end:
         reader = FactReader()
         found = incidents(reader.of_all(films[start:end]))
@@ -37,7 +41,9 @@ def found_in(films: Sequence[Film], at_ns: int | None, resource: str | None) -> 
         if incident is None:
             is_whole = at_ns is not None and reader.begins_whole
         else:
-            is_whole = incident.begins - films[start].opening.wall_ns > QUIET_NS and (reader.begins_whole or incident.goes_on)
+            is_whole = incident.begins - films[start].opening.wall_ns > QUIET_NS and (
+                reader.begins_whole or incident.goes_on
+            )
         if is_whole or not start:
             return incident
         start = max(0, start - (end - start))
@@ -50,9 +56,13 @@ def about(found: FoundRecordings, at: str, resource: str | None, node: str | Non
     from quorate.tools.history.incidents.account import IncidentCause
 
     if node is not None and node not in found.films:
-        raise CommandFailed(Exit.NOSUCH, f"there is no recording of {node}; there are: {', '.join(sorted(found.films))}")
+        raise CommandFailed(
+            Exit.NOSUCH, f"there is no recording of {node}; there are: {', '.join(sorted(found.films))}"
+        )
     ends = {name: sources.ends_ns(films[-1]) for name, films in sorted(found.films.items())}
-    tellers = [node] if node else sorted(ends, key=lambda name: -ends[name])  # whoever was there to the end has heard the most
+    tellers = (
+        [node] if node else sorted(ends, key=lambda name: -ends[name])
+    )  # whoever was there to the end has heard the most
     at_ns = None if at == LAST else terminal.moment(at, ends[tellers[0]])
     first: tuple[str, Incident] | None = None
     for teller in tellers:
@@ -82,17 +92,31 @@ def of_incident(path: Path, at: str, resource: str | None, node: str | None) -> 
 @click.argument("resource", required=False)
 @click.option("-N", "--node", help="Say only why RESOURCE is not on this node, and what would move it there.")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
-@click.option("-x", "--xml-file", "file", help="Use the CIB in this file instead of the cluster's ('-': standard input).")
 @click.option(
-    "--incident", is_flag=False, flag_value=LAST, metavar="[TIME]",
+    "-x", "--xml-file", "file", help="Use the CIB in this file instead of the cluster's ('-': standard input)."
+)
+@click.option(
+    "--incident",
+    is_flag=False,
+    flag_value=LAST,
+    metavar="[TIME]",
     help="Show what went wrong at TIME, or last: from the first cause to what was done.",
-)  # fmt: skip
-@click.option("--recording", help="With --incident: a report or a directory with recordings, instead of this node's.", metavar="PATH")
+)
+@click.option(
+    "--recording",
+    help="With --incident: a report or a directory with recordings, instead of this node's.",
+    metavar="PATH",
+)
 @click.pass_context
 def explain(
-    context: click.Context, resource: str | None, node: str | None, as_json: bool, file: str | None, incident: str | None,
+    context: click.Context,
+    resource: str | None,
+    node: str | None,
+    as_json: bool,
+    file: str | None,
+    incident: str | None,
     recording: str | None,
-) -> None:  # fmt: skip
+) -> None:
     """Explain why RESOURCE runs where it does, or why it does not run; without a name, how all resources stand; or what happened in an
     incident.
 

@@ -49,7 +49,9 @@ class FactReader:
         self._boots: dict[str, str] = {}  # of the nodes, by their names
         self._returned: dict[str, int] = {}  # nodes that are back, and since when they had been lost
         self._lost_at: dict[str, int] = {}
-        self._silent: dict[int, tuple[int, bool]] = {}  # when a peer was not heard any more, and whether its machine had answered
+        self._silent: dict[
+            int, tuple[int, bool]
+        ] = {}  # when a peer was not heard any more, and whether its machine had answered
         self._token_ns = 0
         self._own = ""
         self._heard_at = 0
@@ -63,7 +65,10 @@ class FactReader:
     def of_all(self, films: Iterable[Film]) -> list[Fact]:
         """The facts of all files, with what is known in the end: a fencing after which the node ran on has the reason `RAN_ON`."""
         found = [fact for film in films for fact in self.facts(film)]
-        return [replace(fact, why=RAN_ON) if fact.kind is EntryKind.FENCED and fact.key in self._refuted else fact for fact in found]
+        return [
+            replace(fact, why=RAN_ON) if fact.kind is EntryKind.FENCED and fact.key in self._refuted else fact
+            for fact in found
+        ]
 
     def facts(self, film: Film) -> Iterator[Fact]:
         self._own = film.opening.node
@@ -83,7 +88,9 @@ class FactReader:
                     yield from self._heard(at, event.event)
                 elif isinstance(event, ev.Started):
                     yield from self._started(at, event.boot_id)
-            if moment.kind != moments.kind_of(ev.WallClock):  # it belongs to the next event, which may be the start after a boot
+            if moment.kind != moments.kind_of(
+                ev.WallClock
+            ):  # it belongs to the next event, which may be the start after a boot
                 self._heard_at = at
 
     def _begin(self, manager: Manager, at: int) -> Iterator[Fact]:
@@ -112,20 +119,27 @@ class FactReader:
             self._members = ()
             if self._own not in self._leaving:
                 others = ", ".join(name for name in sorted(self._names.values()) if name != self._own)
-                yield Fact(at=at, kind=EntryKind.UNRECORDED, node=self._own, took=at - self._heard_at, by=others, well_at=self._heard_at)
+                yield Fact(
+                    at=at,
+                    kind=EntryKind.UNRECORDED,
+                    node=self._own,
+                    took=at - self._heard_at,
+                    by=others,
+                    well_at=self._heard_at,
+                )
         self._leaving.discard(self._own)
         self._boots[self._own] = boot_id
 
     def _name(self, number: int) -> str:
         return self._names.get(number, f"node {number}")
 
-    # ---- views and links --------------------------------------------------------------------------------------------
-
     def _heard(self, at: int, event: group.EngineEvent) -> Iterator[Fact]:
         match event:
             case group.LinkChanged(up=False):
                 self._silent[event.peer] = at, event.cause in group.ENGINE_ENDED
-                yield Fact(at=at, kind=EntryKind.UNHEARD, node=self._name(event.peer), why=f"{event.link}: {event.cause}")
+                yield Fact(
+                    at=at, kind=EntryKind.UNHEARD, node=self._name(event.peer), why=f"{event.link}: {event.cause}"
+                )
             case group.Diagnosis() if event.peer is not None:
                 self._mtu.on_diagnosis(at, event, self._name(event.peer))
             case group.ViewChanged():
@@ -154,8 +168,6 @@ class FactReader:
                 self._returned[self._name(number)] = at
         self._members = view.members
 
-    # ---- the log ----------------------------------------------------------------------------------------------------
-
     def _delivered(self, at: int, message: entries.Message) -> Iterator[Fact]:
         if isinstance(message, entries.Hello):
             yield from self._hello(at, message)
@@ -167,7 +179,12 @@ class FactReader:
                 self._mtu.on_attribute(message.node, message.value)
             if isinstance(message, entries.ShutdownAsked):
                 self._leaving.add(message.node)
-            if isinstance(message, entries.FenceResult) and message.confirmed and not message.void and message.action != "on":
+            if (
+                isinstance(message, entries.FenceResult)
+                and message.confirmed
+                and not message.void
+                and message.action != "on"
+            ):
                 if self._cib is None or ends_at_once(self._cib, message.device):
                     self._fenced[message.target, message.boot_id] = message.id
             if isinstance(message, entries.Change) and not message.is_of_status:
@@ -182,7 +199,13 @@ class FactReader:
             self._refuted.add(fencing)
         if self._returned.pop(message.node, None) is not None:
             lost_at = self._lost_at.pop(message.node, 0)
-            yield Fact(at=at, kind=EntryKind.BACK, node=message.node, is_booted=known not in (None, message.boot_id), well_at=lost_at)
+            yield Fact(
+                at=at,
+                kind=EntryKind.BACK,
+                node=message.node,
+                is_booted=known not in (None, message.boot_id),
+                well_at=lost_at,
+            )
 
     def _snapshot(self, at: int, message: entries.Snapshot) -> Iterator[Fact]:
         """What runs when this node joins."""
@@ -208,6 +231,10 @@ def _source(patch: bytes | None) -> CibVersion | None:
     """The version of the CIB for which a patch set is made."""
     try:
         source = parse_fragment(patch or b"").find("version/source")
-        return None if source is None else CibVersion(*(int(source.get(part, "0")) for part in ("admin_epoch", "epoch", "num_updates")))
+        return (
+            None
+            if source is None
+            else CibVersion(*(int(source.get(part, "0")) for part in ("admin_epoch", "epoch", "num_updates")))
+        )
     except (CibError, ValueError):
         return None

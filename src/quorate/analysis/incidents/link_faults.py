@@ -23,7 +23,10 @@ class MtuHistory:
     def on_diagnosis(self, at: int, diagnosis: group.Diagnosis, peer: str) -> None:
         link = diagnosis.link or ""
         if diagnosis.code in (link_faults.SMALL_MTU, link_faults.LARGE_LOST):
-            self._diagnosed[diagnosis.code, link, peer] = (at, link_faults.fault_of(diagnosis.code, link, peer, diagnosis.fields))
+            self._diagnosed[diagnosis.code, link, peer] = (
+                at,
+                link_faults.fault_of(diagnosis.code, link, peer, diagnosis.fields),
+            )
         elif diagnosis.code == group.MTU_RESTORED:
             self._diagnosed.pop((diagnosis.fields.get("ended", ""), link, peer), None)
 

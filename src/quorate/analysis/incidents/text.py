@@ -22,9 +22,13 @@ COMMAND_CHARACTERS = 100
 REPEATS_MAX = 3  # more attempts of the same are told once, with their number
 EXACT_NS = 200 * MILLISECOND  # two ends of an interruption that are so near are one
 _ENDED = {
-    "start": "started", "stop": "stopped", "promote": "promoted", "demote": "demoted", "migrate_to": "left by migration",
+    "start": "started",
+    "stop": "stopped",
+    "promote": "promoted",
+    "demote": "demoted",
+    "migrate_to": "left by migration",
     "migrate_from": "came by migration",
-}  # fmt: skip
+}
 _EVENTS = {
     "process": "a process of {resource} ended on {node}",
     "unit": "the systemd unit {name} of {resource} ended on {node}",
@@ -79,9 +83,6 @@ def _names(names: Sequence[str]) -> str:
     return f"{', '.join(names)} {'is' if len(names) == 1 else 'are'}"
 
 
-# ---- whether it is over -------------------------------------------------------------------------------------------------
-
-
 def _state(incident: Incident) -> str:
     if incident.cause is IncidentCause.UNRECORDED:
         return f"while {incident.first.node} was off"
@@ -103,9 +104,6 @@ def _reasons(incident: Incident) -> Iterator[str]:
         yield "the cluster is still at work"
     if not (down or incident.owed or incident.works):
         yield "a fence device does not work"
-
-
-# ---- steps --------------------------------------------------------------------------------------------------------------
 
 
 def _without_repeats(facts: Sequence[Fact]) -> Iterator[tuple[Fact, int]]:
@@ -141,15 +139,23 @@ def _step(fact: Fact, *, is_aimed: bool, is_cause: bool) -> str:
         case EntryKind.LOST if fact.is_alive:
             return f"quorate has ended on {fact.node}, and the machine runs"
         case EntryKind.LOST:
-            return f"{fact.node} is silent" if is_aimed else f"{fact.node} IS LOST" + (f". {fact.why}" if fact.why else "")
+            return (
+                f"{fact.node} is silent" if is_aimed else f"{fact.node} IS LOST" + (f". {fact.why}" if fact.why else "")
+            )
         case EntryKind.BACK:
             return f"{fact.node} is a member again" + (", after a boot" if fact.is_booted else "")
         case EntryKind.FAILED:
             return f"{fact.operation} of {fact.resource} on {fact.node} FAILED after {_seconds(fact.took)}: {fact.why}"
         case EntryKind.REPORTED if fact.event is not None:
-            return _format_event(fact, fact.event) + ("" if fact.event.is_confirmed else "; no monitor ran at once to confirm a failure")
+            return _format_event(fact, fact.event) + (
+                "" if fact.event.is_confirmed else "; no monitor ran at once to confirm a failure"
+            )
         case EntryKind.DONE:
-            return "" if fact.is_device else f"{fact.resource} {_ENDED[fact.operation]} on {fact.node} (it took {_seconds(fact.took)})"
+            return (
+                ""
+                if fact.is_device
+                else f"{fact.resource} {_ENDED[fact.operation]} on {fact.node} (it took {_seconds(fact.took)})"
+            )
         case EntryKind.TWICE:
             return f"{fact.resource} WAS FOUND RUNNING on {fact.why} at once"
         case EntryKind.FENCING:
@@ -234,10 +240,11 @@ def _shortened(command: str) -> str:
 
 def _said(fact: Fact) -> list[str]:
     """The last lines, which tell the most."""
-    return [line.strip() for line in fact.said.splitlines() if line.strip()][-SAID_LINES:] if fact.kind is EntryKind.FAILED else []
-
-
-# ---- what was not served ------------------------------------------------------------------------------------------------
+    return (
+        [line.strip() for line in fact.said.splitlines() if line.strip()][-SAID_LINES:]
+        if fact.kind is EntryKind.FAILED
+        else []
+    )
 
 
 def _service(gone: Interruption) -> str:
@@ -256,13 +263,12 @@ def _away(interruptions: Sequence[Interruption]) -> Iterator[str]:
         parts = []
         if ended:
             least, most = (sum(lengths) for lengths in zip(*ended, strict=True))
-            time = _seconds(most) if most - least <= EXACT_NS * len(ended) else f"{least / SECOND:.1f} to {_seconds(most)}"
+            time = (
+                _seconds(most) if most - least <= EXACT_NS * len(ended) else f"{least / SECOND:.1f} to {_seconds(most)}"
+            )
             parts.append(f"for {time}" + (f" in {len(ended)} parts" if len(ended) > 1 else ""))
         parts += [f"since {clock(each.noticed)}" for each in of_it if each.until is None]
         yield f"{service} {', and '.join(parts)}"
-
-
-# ---- in short -----------------------------------------------------------------------------------------------------------
 
 
 def _short(incident: Incident) -> Iterator[str]:
@@ -328,6 +334,12 @@ def _ends_on(incident: Incident) -> dict[str, str]:
     """Where the services run now that were away, "" for those that are down. If none was away, what was started."""
     found = {each.resource: each.node if each.until is not None else "" for each in incident.interruptions}
     if found:
-        return {name: node for name, node in found.items() if node or any(each.resource == name for each in incident.down)}
-    started = (fact for fact in incident.facts if fact.kind is EntryKind.DONE and fact.operation in _COMES and not fact.is_device)
+        return {
+            name: node for name, node in found.items() if node or any(each.resource == name for each in incident.down)
+        }
+    started = (
+        fact
+        for fact in incident.facts
+        if fact.kind is EntryKind.DONE and fact.operation in _COMES and not fact.is_device
+    )
     return {plain(fact.resource): fact.node for fact in started}

@@ -28,7 +28,11 @@ from .times import Times
 
 FAILS, HANGS = "fails", "times out"
 IDLE_NS = 20 * MILLISECOND  # an action that finds nothing to do
-DEMOTES_DEAD = ("pgsql", "pgsqlms", "galera")  # their demote is content with a database that has ended; that of mysql or redis is not
+DEMOTES_DEAD = (
+    "pgsql",
+    "pgsqlms",
+    "galera",
+)  # their demote is content with a database that has ended; that of mysql or redis is not
 CLEARS_NS = SECOND  # a stop after a service that has ended by itself, at most: it has nothing to wait for
 _PLAIN, _PROMOTABLE = AgentKind(), AgentKind(is_promotable=True)
 _ALL = AgentKind(is_promotable=True, migrates=True).metadata("agent")
@@ -42,9 +46,13 @@ class ConfiguredAgents(SimulatedAgents):
         super().__init__(between)
         self._services = services
         self._times = times
-        self.lacks: Callable[[str, ProvedService], bool] = lambda node, service: False  # whether what it needs does not answer there
+        self.lacks: Callable[[str, ProvedService], bool] = lambda node, service: (
+            False
+        )  # whether what it needs does not answer there
         self.troubles: dict[tuple[str, str, str], str] = {}  # node, primitive, operation -> FAILS, HANGS
-        self.dead: set[tuple[str, str]] = set()  # node, primitive: it ended by itself, and its stop has to clear away; membership only
+        self.dead: set[tuple[str, str]] = (
+            set()
+        )  # node, primitive: it ended by itself, and its stop has to clear away; membership only
 
     def kind(self, resource: str, agent: str) -> AgentKind:
         service = self._services.get(plain(resource))
@@ -58,7 +66,9 @@ class ConfiguredAgents(SimulatedAgents):
 
     def outcome(self, node: str, effect: fx.RunAgent, life: RunningService | None) -> SimulatedResult:
         resource, operation = plain(effect.resource), effect.operation
-        trouble = self.troubles.get((node, resource, operation)) or self._trouble_outside(node, resource, operation, life)
+        trouble = self.troubles.get((node, resource, operation)) or self._trouble_outside(
+            node, resource, operation, life
+        )
         if trouble == HANGS:
             return SimulatedResult(OCF_ERROR, effect.timeout_ms * MILLISECOND + SECOND)
         ns = self._times.ns(resource, operation, effect.agent)

@@ -87,13 +87,21 @@ def against(each: Verdict, inputs: Inputs, proof: Proof) -> Iterator[Candidate]:
     is_owed = each.worst.awaited or each.worst.unfenced or each.worst.astray
     if is_owed:
         yield from (Candidate(lines=(found.remedy,), mended=found.devices) for found in inputs.powerless)
-    if each.word is Word.UNSAFE or is_owed or any(cause.kind in ("fencing", "undefended", "blocked") for cause in each.because):
+    if (
+        each.word is Word.UNSAFE
+        or is_owed
+        or any(cause.kind in ("fencing", "undefended", "blocked") for cause in each.because)
+    ):
         yield from _fencing(each, cib, settings)
     if (each.word is Word.UNSAFE or is_owed) and (watchdog := watchdog_candidate(inputs)) is not None:
         yield watchdog
     if each.word in (Word.UNSAFE, Word.ALL_DOWN, Word.AT_RISK):
         yield from _permissions(each, cib)
-    bonds = [bond.by for bond in bonds_to_devices(cib) if (found := cib.find_id(bond.by)) is not None and found.tag != "group"]
+    bonds = [
+        bond.by
+        for bond in bonds_to_devices(cib)
+        if (found := cib.find_id(bond.by)) is not None and found.tag != "group"
+    ]
     if each.word is Word.STAYS_DOWN and bonds:
         yield crm(*(f"configure delete {name}" for name in bonds))
     for cause in each.because:
@@ -112,14 +120,14 @@ def against(each: Verdict, inputs: Inputs, proof: Proof) -> Iterator[Candidate]:
         yield crm(*(f"resource meta {top} set resource-stickiness 1000" for top in tops))
 
 
-# ---- fencing ------------------------------------------------------------------------------------------------------------
-
-
 def _race(cib: Cib) -> Iterator[Candidate]:
     """Two nodes that switch each other off: one must be later, by more than a device needs. A delay of a device's own counts instead of
     the cluster's."""
     delayed = [
-        f"resource param {device.id} delete {name}" for device in read_devices(cib) for name in DELAYS if name in device.options
+        f"resource param {device.id} delete {name}"
+        for device in read_devices(cib)
+        for name in DELAYS
+        if name in device.options
     ]
     for seconds in (2, 10, 20):
         yield crm(*delayed, f"configure property priority-fencing-delay={seconds}s")
@@ -161,7 +169,8 @@ def _own_machines(devices: tuple[Device, ...], names: tuple[str, ...]) -> Iterat
     wrong = [
         device
         for device in devices
-        if device.id in single and [name for name in names if name in device.hosts or not device.hosts] != [single[device.id]]
+        if device.id in single
+        and [name for name in names if name in device.hosts or not device.hosts] != [single[device.id]]
     ]
     if not wrong:
         return
@@ -180,10 +189,14 @@ def _own_machines(devices: tuple[Device, ...], names: tuple[str, ...]) -> Iterat
 
 def _over_disk(devices: tuple[Device, ...], settings: Settings, enable: tuple[str, ...]) -> Iterator[Candidate]:
     """Where somebody has a disk for sbd: the same disk, with letters that are read."""
-    if not any(device.agent in LETTERS for device in devices) or any(arbiter.kind == "disk" for arbiter in settings.arbiters):
+    if not any(device.agent in LETTERS for device in devices) or any(
+        arbiter.kind == "disk" for arbiter in settings.arbiters
+    ):
         return
     disk = Arbiter(name="disk", kind="disk", options={"device": f"{DISKS}DISK"})
-    watchdog = settings.watchdog if settings.watchdog.device else msgspec.structs.replace(settings.watchdog, device=WATCHDOG)
+    watchdog = (
+        settings.watchdog if settings.watchdog.device else msgspec.structs.replace(settings.watchdog, device=WATCHDOG)
+    )
     quorum = msgspec.structs.replace(settings.quorum, two_node=False)
     lines = [] if settings.watchdog.device else [WATCHDOG_LINE]
     lines += [f"quorate arbiter add disk disk device={DISKS}DISK  # a shared disk, as in docs/quorum-disk.md"]
@@ -231,9 +244,6 @@ def _bans(cib: Cib, resource: str) -> list[Element]:
     ]
 
 
-# ---- what lets a service run twice ----------------------------------------------------------------------------------------
-
-
 def _permissions(each: Verdict, cib: Cib) -> Iterator[Candidate]:
     for name in each.services:
         element = cib.find_id(name)
@@ -250,29 +260,34 @@ def _permissions(each: Verdict, cib: Cib) -> Iterator[Candidate]:
         yield crm("configure property no-quorum-policy=stop")
 
 
-# ---- causes of the scheduler ------------------------------------------------------------------------------------------------
-
-
 def _cause(cause: Because, each: Verdict, cib: Cib, settings: Settings) -> Iterator[Candidate]:
     subject, other = cause.subject or "", cause.resource or ""
     match cause.kind:
         case "location" if (element := cib.find_id(subject)) is not None and not subject.startswith(BY_FENCING):
             resource = element.get("rsc") or ""
             is_move = subject.startswith(_MOVES) and resource
-            yield crm(f"resource clear {resource}" if is_move else f"configure delete {subject}  # ask first why it was set")
+            yield crm(
+                f"resource clear {resource}" if is_move else f"configure delete {subject}  # ask first why it was set"
+            )
         case "colocation" if cause.detail != "implied" and (element := cib.find_id(subject)) is not None:
             yield from _colocation(element)
         case "fail-count" | "failure":
             name = other.partition(":")[0]
             if failures(cib, name):
-                yield Candidate(lines=(f"{SHELL} resource cleanup {name}  # first find out why it failed",), cleaned=name)
+                yield Candidate(
+                    lines=(f"{SHELL} resource cleanup {name}  # first find out why it failed",), cleaned=name
+                )
             for top in dict.fromkeys((name, each.services[0] if each.services else name)):
                 yield crm(f"resource meta {top} set failure-timeout 60s")
-                yield crm(f"resource meta {top} set migration-threshold 3", f"resource meta {top} set failure-timeout 60s")
+                yield crm(
+                    f"resource meta {top} set migration-threshold 3", f"resource meta {top} set failure-timeout 60s"
+                )
             yield crm("configure property start-failure-is-fatal=false")
         case "asymmetric":
             tops = dict.fromkeys(top_of(cib, name) for name in each.services)
-            places = [(top, node.name) for top in tops for node in settings.nodes if not _has_place(cib, top, node.name)]
+            places = [
+                (top, node.name) for top in tops for node in settings.nodes if not _has_place(cib, top, node.name)
+            ]
             yield crm(*(f"configure location {top}-on-{node} {top} 0: {node}" for top, node in places))
         case "standby":
             yield crm(f"node online {cause.node}")
@@ -299,8 +314,13 @@ def _colocation(element: Element) -> Iterator[Candidate]:
     name, dependent, primary = element.get("id"), element.get("rsc"), element.get("with-rsc")
     if dependent and primary and (element.get("score") or "").startswith("-"):
         roles = [f":{role}" if (role := element.get(key)) else "" for key in ("rsc-role", "with-rsc-role")]
-        score = -1 if element.get("rsc-role") in ("Promoted", "Master") else -1000  # below its own score none is promoted
-        yield crm(f"configure delete {name}", f"configure colocation {name} {score}: {dependent}{roles[0]} {primary}{roles[1]}")
+        score = (
+            -1 if element.get("rsc-role") in ("Promoted", "Master") else -1000
+        )  # below its own score none is promoted
+        yield crm(
+            f"configure delete {name}",
+            f"configure colocation {name} {score}: {dependent}{roles[0]} {primary}{roles[1]}",
+        )
 
 
 def _has_place(cib: Cib, resource: str, node: str) -> bool:
@@ -331,9 +351,6 @@ def _on_fail(cib: Cib, name: str) -> Iterator[Candidate]:
             yield crm(f"configure set {name}.{operation.get('name')}.{operation.get('interval')}.on-fail {wish}")
 
 
-# ---- quorum and arbiters ----------------------------------------------------------------------------------------------------
-
-
 def _quorum(settings: Settings) -> Iterator[Candidate]:
     """Changes of quorate.toml."""
     votes = sum(arbiter.weight for arbiter in settings.arbiters)
@@ -362,9 +379,14 @@ def _links(settings: Settings) -> Iterator[Candidate]:
         yield Candidate(lines=(line,), settings=msgspec.structs.replace(settings, links=kept))
     elif len(settings.links) == 1:
         name = "net1" if links[0].name != "net1" else "net2"
-        more = (*settings.links, UdpLink(name=name, port=5405, addresses=addresses, number=max(link.number for link in links) + 1))
+        more = (
+            *settings.links,
+            UdpLink(name=name, port=5405, addresses=addresses, number=max(link.number for link in links) + 1),
+        )
         told = " ".join(f"{node.name}=ADDRESS" for node in settings.nodes)
-        yield Candidate(lines=(f"quorate link add {name} {told}",), settings=msgspec.structs.replace(settings, links=more))
+        yield Candidate(
+            lines=(f"quorate link add {name} {told}",), settings=msgspec.structs.replace(settings, links=more)
+        )
 
 
 def _elsewhere(arbiter: Arbiter) -> Arbiter:
@@ -373,9 +395,6 @@ def _elsewhere(arbiter: Arbiter) -> Arbiter:
     for number, host in enumerate(hosts_of(arbiter), start=1):
         text = text.replace(host, f"{ANOTHER_NETWORK}.{number}")
     return msgspec.structs.replace(arbiter, options={**arbiter.options, name: text})
-
-
-# ---- times and clones ---------------------------------------------------------------------------------------------------------
 
 
 def _timeouts(inputs: Inputs, proof: Proof) -> Iterator[Candidate]:

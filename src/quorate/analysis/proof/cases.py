@@ -73,11 +73,16 @@ class Case(msgspec.Struct, frozen=True, kw_only=True):
 def cases(cluster: ProvedCluster) -> tuple[Case, ...]:
     """All cases for the cluster as it stands. Who serves what decides what can be lost."""
     found = [
-        *_of_nodes(cluster), *_of_remotes(cluster), *_of_networks(cluster), *_of_devices(cluster),
-        *_of_arbiters(cluster), *_of_services(cluster),
-    ]  # fmt: skip
+        *_of_nodes(cluster),
+        *_of_remotes(cluster),
+        *_of_networks(cluster),
+        *_of_devices(cluster),
+        *_of_arbiters(cluster),
+        *_of_services(cluster),
+    ]
     return tuple(
-        msgspec.structs.replace(each, id=f"c{number}", key=each.key or each.text) for number, each in enumerate(found, start=1)
+        msgspec.structs.replace(each, id=f"c{number}", key=each.key or each.text)
+        for number, each in enumerate(found, start=1)
     )
 
 
@@ -87,13 +92,18 @@ def pairs(found: Iterable[Case], nodes: Collection[str]) -> tuple[Case, ...]:
     single = [fault for fault in found if fault.count == 1 and not fault.service and fault.kind != "planned"]
     return tuple(
         Case(
-            id=f"{first.id}-{second.id}", said=say("proving.then", first=first.said, second=second.said),
-            key=f"{first.key}, then {second.key}", kind="pair",
-            begin=_after(first, second), hits=tuple(dict.fromkeys((*first.hits, *second.hits))), count=2, seeds=1,
+            id=f"{first.id}-{second.id}",
+            said=say("proving.then", first=first.said, second=second.said),
+            key=f"{first.key}, then {second.key}",
+            kind="pair",
+            begin=_after(first, second),
+            hits=tuple(dict.fromkeys((*first.hits, *second.hits))),
+            count=2,
+            seeds=1,
         )
         for first, second in itertools.permutations(single, 2)
         if set(nodes) - {*first.hits, *second.hits, first.hides, second.hides}
-    )  # fmt: skip
+    )
 
 
 def _after(first: Case, second: Case) -> Begin:
@@ -117,23 +127,29 @@ def _at_once(act: Begin) -> Begin:
     return begin
 
 
-# ---- nodes --------------------------------------------------------------------------------------------------------------
-
-
 def _of_nodes(cluster: ProvedCluster) -> Iterator[Case]:
     for name in cluster.nodes:
-        yield Case(kind="node", said=say("proving.loses-power", node=name), hits=(name,), begin=_injected(_power_cut(name)))
+        yield Case(
+            kind="node", said=say("proving.loses-power", node=name), hits=(name,), begin=_injected(_power_cut(name))
+        )
     for name in cluster.nodes:
         yield Case(kind="node", said=say("proving.hangs", node=name), hits=(name,), begin=_freeze(name))
     for name in cluster.nodes:
-        yield Case(kind="process", said=say("proving.manager-killed", node=name), begin=_injected(KillManager(node=name)))
+        yield Case(
+            kind="process", said=say("proving.manager-killed", node=name), begin=_injected(KillManager(node=name))
+        )
     for name in cluster.nodes:
         yield Case(kind="process", said=say("proving.engine-killed", node=name), begin=_injected(KillEngine(node=name)))
     for name in cluster.nodes:
         yield Case(kind="disk", said=say("proving.disk-full", node=name), begin=_injected(DiskFull(node=name)), seeds=1)
         slow = SlowDisk(nodes=(name,), write_ns=SLOW_NS)
         yield Case(kind="disk", said=say("proving.disk-slow", node=name), begin=_injected(slow), seeds=1)
-        yield Case(kind="clock", said=say("proving.clock", node=name), begin=_injected(ClockAhead(node=name, ahead_s=HOUR_S)), seeds=1)
+        yield Case(
+            kind="clock",
+            said=say("proving.clock", node=name),
+            begin=_injected(ClockAhead(node=name, ahead_s=HOUR_S)),
+            seeds=1,
+        )
     for name in cluster.nodes if len(cluster.nodes) > 1 else ():
         yield Case(kind="planned", said=say("proving.standby", node=name), begin=_at_once(_standby(name)))
 
@@ -166,9 +182,16 @@ def _of_remotes(cluster: ProvedCluster) -> Iterator[Case]:
     """A guest loses its power with its service, so that this is no fault of its own."""
     for name in cluster.remotes:
         if name not in cluster.guest_names:
-            yield Case(kind="node", said=say("proving.loses-power", node=name), hits=(name,), begin=_injected(_power_cut(name)))
+            yield Case(
+                kind="node", said=say("proving.loses-power", node=name), hits=(name,), begin=_injected(_power_cut(name))
+            )
         yield Case(kind="node", said=say("proving.hangs", node=name), hits=(name,), begin=_freeze(name))
-        yield Case(kind="process", said=say("proving.remote-killed", node=name), begin=_injected(KillRemoteDaemon(node=name)), seeds=1)
+        yield Case(
+            kind="process",
+            said=say("proving.remote-killed", node=name),
+            begin=_injected(KillRemoteDaemon(node=name)),
+            seeds=1,
+        )
         if name not in cluster.guest_names:
             yield Case(kind="network", said=say("proving.cut", node=name), hides=name, begin=_at_once(_unplug(name)))
 
@@ -179,9 +202,6 @@ def _unplug(name: str) -> Begin:
         cluster.watch.hide(name)
 
     return act
-
-
-# ---- networks -----------------------------------------------------------------------------------------------------------
 
 
 def _of_networks(cluster: ProvedCluster) -> Iterator[Case]:
@@ -201,9 +221,16 @@ def _of_networks(cluster: ProvedCluster) -> Iterator[Case]:
         said = say("proving.both-fail", one=_named(pair[0]), other=_named(pair[1]))
         yield Case(kind="network", said=said, begin=_switch_off(pair), count=2)
     if len(joined) > 1:
-        yield Case(kind="network", said=say("proving.links-fail"), begin=_switch_off(joined), seeds=RACES, count=len(joined))
+        yield Case(
+            kind="network", said=say("proving.links-fail"), begin=_switch_off(joined), seeds=RACES, count=len(joined)
+        )
     if len(joined) < len(cluster.switches):
-        yield Case(kind="network", said=say("proving.networks-fail"), begin=_switch_off(cluster.switches), count=len(cluster.switches))
+        yield Case(
+            kind="network",
+            said=say("proving.networks-fail"),
+            begin=_switch_off(cluster.switches),
+            count=len(cluster.switches),
+        )
     names = list(cluster.nodes)
     for name in names:
         yield Case(kind="network", said=say("proving.cut", node=name), hides=name, begin=_isolate(name))
@@ -216,7 +243,9 @@ def _of_networks(cluster: ProvedCluster) -> Iterator[Case]:
     if len(names) > PAIRS_MAX:
         return
     for one, other in itertools.permutations(names, 2):
-        yield Case(kind="network", said=say("proving.deaf", node=one, other=other), begin=_cut([(one, other)]), seeds=ONE_WAY)
+        yield Case(
+            kind="network", said=say("proving.deaf", node=one, other=other), begin=_cut([(one, other)]), seeds=ONE_WAY
+        )
     for one, other in itertools.combinations(names, 2) if len(names) > 2 else ():
         said = say("proving.deaf-both", node=one, other=other)
         yield Case(kind="network", said=said, begin=_cut([(one, other), (other, one)]), seeds=ONE_WAY)
@@ -265,9 +294,6 @@ def _cut(pairs: list[tuple[str, str]]) -> Begin:
     return _injected(OneWayCut(ways=tuple(pairs)))
 
 
-# ---- fence devices and arbiters -------------------------------------------------------------------------------------------
-
-
 def _of_devices(cluster: ProvedCluster) -> Iterator[Case]:
     for device in cluster.power:
         yield Case(kind="device", said=say("proving.fails", device=device), begin=_break(device))
@@ -307,7 +333,6 @@ def _of_arbiters(cluster: ProvedCluster) -> Iterator[Case]:
             said = say("proving.power-and", node=name, device=arbiter)
             yield Case(kind="arbiter", said=said, hits=(name,), begin=_after_arbiter(arbiter, name), count=2)
 
-
     shared = [place for place in cluster.switches if len(place.arbiters) > 1]
     for name, place in itertools.product(cluster.nodes, shared):
         said = say("proving.power-and", node=name, device=_named(place))
@@ -330,10 +355,12 @@ def _after_arbiter(arbiter: str, name: str) -> Begin:
     return _at_once(act)
 
 
-# ---- services -------------------------------------------------------------------------------------------------------------
-
-_TROUBLES = (("proving.dies-fails", "start", FAILS), ("proving.dies-late", "start", HANGS), ("proving.dies-fails", "stop", FAILS),
-             ("proving.dies-late", "stop", HANGS))  # fmt: skip
+_TROUBLES = (
+    ("proving.dies-fails", "start", FAILS),
+    ("proving.dies-late", "start", HANGS),
+    ("proving.dies-fails", "stop", FAILS),
+    ("proving.dies-late", "stop", HANGS),
+)
 
 
 def _of_services(cluster: ProvedCluster) -> Iterator[Case]:
@@ -343,14 +370,27 @@ def _of_services(cluster: ProvedCluster) -> Iterator[Case]:
         if not where:
             continue
         seeds = 2 if len(cluster.services) <= MANY else 1
-        yield Case(kind="service", said=say("proving.dies", service=name), service=name, begin=_ends(where[0], name), seeds=seeds)
+        yield Case(
+            kind="service",
+            said=say("proving.dies", service=name),
+            service=name,
+            begin=_ends(where[0], name),
+            seeds=seeds,
+        )
         for code, operation, how in _TROUBLES:
             said = say(code, service=name, operation=operation)
             yield Case(kind="service", said=said, service=name, begin=_ends(where[0], name, operation, how), seeds=1)
         others = [other for other in cluster.nodes if other != where[0]]
         if len(others) == 1 and service.top == name:
             said = say("proving.power-then", node=others[0], service=name)
-            yield Case(kind="service", said=said, service=name, hits=(others[0],), begin=_ends(where[0], name, lost=others[0]), count=2)
+            yield Case(
+                kind="service",
+                said=said,
+                service=name,
+                hits=(others[0],),
+                begin=_ends(where[0], name, lost=others[0]),
+                count=2,
+            )
 
 
 def _ends(node: str, service: str, operation: str = "", how: str = "", lost: str = "") -> Begin:

@@ -32,7 +32,10 @@ SOUND, WARNED, UNSAFE, UNSEEN = 0, 1, 2, 3  # exit codes, as the doctor has them
 def exit_code(inputs: Inputs, proof: Proof) -> int:
     """One fault that ends badly, or would with the services elsewhere, is unsafe; two at once are a warning."""
     found = proof.verdicts
-    if any(each.word is Word.UNSAFE or (each.count == 1 and (each.is_grave or each.worst.unfenced or each.worst.astray)) for each in found):
+    if any(
+        each.word is Word.UNSAFE or (each.count == 1 and (each.is_grave or each.worst.unfenced or each.worst.astray))
+        for each in found
+    ):
         return UNSAFE
     if inputs.not_simulated or any(each.problem for each in proof.verdicts):
         return UNSEEN
@@ -45,17 +48,39 @@ def exit_code(inputs: Inputs, proof: Proof) -> int:
     "services for good; 2 one fault does, or a service would run twice; 3 nothing like that was found, but not everything could be played.",
 )
 @click.option(
-    "--config", type=click.Path(dir_okay=False), help="This node's quorate.toml. Default: $QUORATE_CONFIG, else the file in /etc/quorate."
+    "--config",
+    type=click.Path(dir_okay=False),
+    help="This node's quorate.toml. Default: $QUORATE_CONFIG, else the file in /etc/quorate.",
 )
-@click.option("--cib", "file", metavar="FILE", help="Use the configuration in this file ('-': standard input) instead of the cluster's.")
+@click.option(
+    "--cib",
+    "file",
+    metavar="FILE",
+    help="Use the configuration in this file ('-': standard input) instead of the cluster's.",
+)
 @click.option("-v", "--verbose", is_flag=True, help="Show every fault.")
-@click.option("--pairs", "in_pairs", is_flag=True, help="Play pairs of faults, one soon after the other. This takes minutes.")
+@click.option(
+    "--pairs", "in_pairs", is_flag=True, help="Play pairs of faults, one soon after the other. This takes minutes."
+)
 @click.option("--show", "case", metavar="CASE", help="Play one fault again, and show its time line.")
-@click.option("--against", "old", metavar="OLD", help="Show which faults end better or worse than with the configuration in this file.")
-@click.option("--svg", "picture", metavar="FILE", help="Also write a picture: faults by services, or with --show a time line.")
+@click.option(
+    "--against",
+    "old",
+    metavar="OLD",
+    help="Show which faults end better or worse than with the configuration in this file.",
+)
+@click.option(
+    "--svg", "picture", metavar="FILE", help="Also write a picture: faults by services, or with --show a time line."
+)
 @click.option("--json", "is_json", is_flag=True, help="Print JSON.")
 def command(
-    config: str | None, file: str | None, verbose: bool, in_pairs: bool, case: str | None, old: str | None, picture: str | None,
+    config: str | None,
+    file: str | None,
+    verbose: bool,
+    in_pairs: bool,
+    case: str | None,
+    old: str | None,
+    picture: str | None,
     is_json: bool,
 ) -> int:
     """Play every single fault on this cluster's configuration, in simulated time.
@@ -75,7 +100,11 @@ def command(
             proof = prove(inputs.settings, inputs.cib, in_pairs=in_pairs, recorded=inputs.recorded)
             found = {} if in_pairs else remedies(inputs, proof)
             _draw(picture, lambda: pictures.table(proof))
-            told = [as_json(inputs, proof, found, exit_code(inputs, proof))] if is_json else lines(inputs, proof, found, verbose=verbose)
+            told = (
+                [as_json(inputs, proof, found, exit_code(inputs, proof))]
+                if is_json
+                else lines(inputs, proof, found, verbose=verbose)
+            )
     except SettingsError as error:
         return _nothing(str(mistake) for mistake in error.mistakes)
     except NothingToProve as error:
@@ -114,7 +143,13 @@ def _nothing(sentences: Iterable[str]) -> int:
 
 def story(inputs: Inputs, case: str) -> tuple[Proof, CaseRun, list[str]]:
     """The proof of this fault alone, the run that counts, and lines. Raises NothingToProve for a case that there is not."""
-    proof = prove(inputs.settings, inputs.cib, chosen=lambda fault: fault.id == case, in_pairs="-" in case, recorded=inputs.recorded)
+    proof = prove(
+        inputs.settings,
+        inputs.cib,
+        chosen=lambda fault: fault.id == case,
+        in_pairs="-" in case,
+        recorded=inputs.recorded,
+    )
     found = [each for each in proof.verdicts if each.id == case]
     if not found:
         raise NothingToProve(f"there is no fault {case!r} here; `quorate prove --json` lists them")
@@ -129,7 +164,9 @@ def _again(inputs: Inputs, each: Verdict) -> CaseRun:
     def work() -> bytes:
         cluster, _ = formed(inputs.settings, inputs.cib, inputs.recorded)
         known = cases(cluster)
-        fault = next(fault for fault in (pairs(known, cluster.nodes) if "-" in each.id else known) if fault.id == each.id)
+        fault = next(
+            fault for fault in (pairs(known, cluster.nodes) if "-" in each.id else known) if fault.id == each.id
+        )
         return encoded(play(cluster, fault, each.worst.seed, traced=True))
 
     return next(decoded(data) for _, data in carried_out([work], 1))
@@ -144,9 +181,6 @@ def _told(inputs: Inputs, each: Verdict, run: CaseRun, proof: Proof) -> Iterator
         yield f"{line.ms / 1000:+8.1f} s  {line.who:<{width}}  {line.text}"
 
 
-# ---- the proof as JSON -----------------------------------------------------------------------------------------------
-
-
 def as_json(inputs: Inputs, proof: Proof, remedies: dict[str, Remedy], exit_code: int) -> str:
     times = Times(inputs.cib, inputs.recorded)
     return json.dumps(
@@ -155,10 +189,16 @@ def as_json(inputs: Inputs, proof: Proof, remedies: dict[str, Remedy], exit_code
             "nodes": [node.name for node in inputs.settings.nodes],
             "remote_nodes": [*remote_nodes(inputs.cib), *guests(inputs.cib).values()],
             "exit_code": exit_code,
-            "services": [{"name": name, "times": "measured" if times.knows(name) else "assumed"} for name in proof.services],
+            "services": [
+                {"name": name, "times": "measured" if times.knows(name) else "assumed"} for name in proof.services
+            ],
             "faults": [_fault(each, proof, remedies.get(each.id)) for each in proof.verdicts],
             "store": [
-                {"fault": each.fault.id, "lost": each.lost, "seconds": None if each.ms is None else round(each.ms / 1000, 1)}
+                {
+                    "fault": each.fault.id,
+                    "lost": each.lost,
+                    "seconds": None if each.ms is None else round(each.ms / 1000, 1),
+                }
                 for each in store_effects(inputs.settings.store.nodes, proof.verdicts)
             ],
             "promises": msgspec.to_builtins(inputs.promises),

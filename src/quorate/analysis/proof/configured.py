@@ -76,7 +76,9 @@ def _services(cib: Cib, resources: Element) -> Iterator[ProvedService]:
         source = template_of(cib, primitive)
         if (primitive.get("class") or source.get("class")) == "stonith":
             continue
-        if (primitive.get("provider"), primitive.get("type")) == CONNECTION[1:]:  # to a remote node, which is no service
+        if (primitive.get("provider"), primitive.get("type")) == CONNECTION[
+            1:
+        ]:  # to a remote node, which is no service
             continue
         holders = [primitive, *(each for each in primitive.iterancestors("group", "bundle", *_CLONES))]
         clone = next((each for each in holders if each.tag in _CLONES), None)
@@ -87,7 +89,13 @@ def _services(cib: Cib, resources: Element) -> Iterator[ProvedService]:
         promoted_max = _promoted_max(cib, clone)
         if holders[-1].tag == "bundle":
             promoted_max = bundles.promoted_max(holders[-1])
-            manner = Manner.PROMOTED if promoted_max else Manner.MANY if len(bundles.nodes_of(holders[-1])) > 1 else Manner.ONE
+            manner = (
+                Manner.PROMOTED
+                if promoted_max
+                else Manner.MANY
+                if len(bundles.nodes_of(holders[-1])) > 1
+                else Manner.ONE
+            )
         agent = primitive.get("type") or source.get("type") or ""
         yield ProvedService(
             id=primitive.get("id", ""),
@@ -167,7 +175,10 @@ def on_fail(cib: Cib, resource: str, operation: str) -> str:
 def failure_timeout_ms(cib: Cib) -> int:
     """The longest of all resources."""
     pairs = cib.configuration.iter("nvpair")
-    return max((parse_interval_ms(pair.get("value"), 0) or 0 for pair in pairs if pair.get("name") == "failure-timeout"), default=0)
+    return max(
+        (parse_interval_ms(pair.get("value"), 0) or 0 for pair in pairs if pair.get("name") == "failure-timeout"),
+        default=0,
+    )
 
 
 def _ping(cib: Cib, primitive: Element, agent: str) -> Ping | None:
@@ -179,9 +190,6 @@ def _ping(cib: Cib, primitive: Element, agent: str) -> Ping | None:
         attribute=parameter(cib, primitive, "name") or "pingd",
         weight=int(weight) if weight.isdecimal() else 1,
     )
-
-
-# ---- fence devices ----------------------------------------------------------------------------------------------------
 
 
 def machines(devices: Iterable[Device], names: Sequence[str]) -> dict[str, str]:
@@ -209,12 +217,17 @@ def machine_of(device: Device, names: Sequence[str]) -> str:
 
 def containers(cib: Cib) -> dict[str, str]:
     """The container of a bundle -> the service inside it."""
-    inside = ((bundle, each) for bundle in bundles.filled(cib.configuration) for each in bundle.iterchildren("primitive"))
+    inside = (
+        (bundle, each) for bundle in bundles.filled(cib.configuration) for each in bundle.iterchildren("primitive")
+    )
     return {name: each.get("id", "") for bundle, each in inside for name in bundles.containers_of(bundle)}
 
 
 def guests(cib: Cib) -> dict[str, str]:
     """The service that provides a guest -> the guest's name."""
     resources = cib.section("resources")
-    found = {each.get("id") or "": meta(cib, each, GUEST) for each in (resources.iter("primitive") if resources is not None else ())}
+    found = {
+        each.get("id") or "": meta(cib, each, GUEST)
+        for each in (resources.iter("primitive") if resources is not None else ())
+    }
     return {service: name for service, name in found.items() if name}

@@ -34,7 +34,6 @@ from . import shifted_status
 from .configured import services, template_of
 from .times import Measured, recorded_times
 
-# ---- fence devices without power -------------------------------------------------------------------------------------
 # Fence devices that fence nobody, though the configuration looks well: there is no such agent, or the device has failed on every node.
 # They are marked, so that the simulated cluster does not rely on them, as it relies on no agent that it cannot run.
 
@@ -65,7 +64,9 @@ def without_power(cib: Cib, is_installed: Callable[[str], bool], *, is_own: bool
     if failed:
         name = " ".join(failed)
         text = f"{name} {_does(failed)}: the start has failed on every node"
-        remedy = f"find out why it has failed (quorate explain {failed[0]}), and mend it: crm resource cleanup {failed[0]}"
+        remedy = (
+            f"find out why it has failed (quorate explain {failed[0]}), and mend it: crm resource cleanup {failed[0]}"
+        )
         found.append(Powerless(devices=tuple(failed), text=text, remedy=remedy))
     if not found:
         return cib, ()
@@ -111,20 +112,23 @@ def _has_failed(cib: Cib, device: Device) -> bool:
     if is_starting(cib, device.id):
         return False
     members = [state for state in cib.status.iterchildren("node_state") if state.get("crmd") == "online"]
-    tried = [history for state in members if (history := status.find_history(cib, state.get("uname", ""), device.id)) is not None]
+    tried = [
+        history
+        for state in members
+        if (history := status.find_history(cib, state.get("uname", ""), device.id)) is not None
+    ]
     failed = [each for each in tried if any(_is_failed_start(record) for record in each.iterchildren("lrm_rsc_op"))]
     return bool(failed) and len(failed) + len(device.banned) >= len(members)
 
 
 def _is_failed_start(record: Element) -> bool:
-    return record.get("operation") == "start" and (record.get("rc-code") != "0" or record.get("op-status") not in ("0", None))
+    return record.get("operation") == "start" and (
+        record.get("rc-code") != "0" or record.get("op-status") not in ("0", None)
+    )
 
 
 def _does(devices: list[str]) -> str:
     return "fences nobody" if len(devices) == 1 else "fence nobody"
-
-
-# ---- the inputs ------------------------------------------------------------------------------------------------------
 
 
 MISTAKES_MAX = 5
@@ -165,7 +169,9 @@ def read(config: str | None, file: str | None) -> Inputs:
     if config is not None:
         return _made(settings, cib, source, is_own=False)
     found = given(settings, cib, source, is_own=True)
-    return msgspec.structs.replace(found, recorded=recorded_times(settings.state_dir, settings.node), crowded=_crowded(settings, cib))
+    return msgspec.structs.replace(
+        found, recorded=recorded_times(settings.state_dir, settings.node), crowded=_crowded(settings, cib)
+    )
 
 
 def _crowded(settings: Settings, cib: Cib) -> tuple[Crowded, ...]:
@@ -174,7 +180,9 @@ def _crowded(settings: Settings, cib: Cib) -> tuple[Crowded, ...]:
         return ()
     try:
         with Connection(settings.run_dir, client="quorate prove") as connection:
-            told = connection.ask(protocol.StatusQuery(serial=connection.next_serial(), cib=False), protocol.StatusReply)
+            told = connection.ask(
+                protocol.StatusQuery(serial=connection.next_serial(), cib=False), protocol.StatusReply
+            )
     except CommandFailed:
         return ()
     return tuple(crowded(cib, from_process("quorate", []).now(), told.usage))
@@ -189,7 +197,12 @@ def given(settings: Settings, cib: Cib, source: str, *, is_own: bool = False) ->
         agreed = agreed_in(cib)
     except AgreedError:
         agreed = None  # of a newer release: the file says it, too
-    return _made(agreed.over(settings) if agreed is not None and settings.node in agreed.names else settings, cib, source, is_own=is_own)
+    return _made(
+        agreed.over(settings) if agreed is not None and settings.node in agreed.names else settings,
+        cib,
+        source,
+        is_own=is_own,
+    )
 
 
 def _made(settings: Settings, cib: Cib, source: str, *, is_own: bool) -> Inputs:
@@ -199,8 +212,17 @@ def _made(settings: Settings, cib: Cib, source: str, *, is_own: bool) -> Inputs:
     if is_maintained:
         playable = after_maintenance(playable)
     if not services(playable) and not settings.store.nodes:  # a primary by the store is no service of the cluster
-        raise NothingToProve(f"{source} has no services that can be played, so there is nothing to prove; add them with `crm configure`")
-    return Inputs(settings=settings, cib=playable, not_simulated=left_out, powerless=powerless, is_maintained=is_maintained, is_own=is_own)
+        raise NothingToProve(
+            f"{source} has no services that can be played, so there is nothing to prove; add them with `crm configure`"
+        )
+    return Inputs(
+        settings=settings,
+        cib=playable,
+        not_simulated=left_out,
+        powerless=powerless,
+        is_maintained=is_maintained,
+        is_own=is_own,
+    )
 
 
 def _is_installed(agent: str) -> bool:
@@ -213,7 +235,9 @@ def read_other(inputs: Inputs, file: str) -> Inputs:
     cib, powerless = without_power(cib, _is_installed, is_own=inputs.is_own)
     is_maintained = options_at(cib, 0).maintenance_mode
     cib = after_maintenance(cib) if is_maintained else cib
-    return msgspec.structs.replace(inputs, cib=cib, not_simulated=left_out, powerless=powerless, is_maintained=is_maintained)
+    return msgspec.structs.replace(
+        inputs, cib=cib, not_simulated=left_out, powerless=powerless, is_maintained=is_maintained
+    )
 
 
 def _playable(settings: Settings, cib: Cib, source: str) -> tuple[Cib, tuple[str, ...]]:
@@ -258,11 +282,17 @@ def _check(settings: Settings, cib: Cib, source: str) -> None:
         more = [f"... and {len(wrong) - MISTAKES_MAX} more"] if len(wrong) > MISTAKES_MAX else []
         raise NothingToProve(*(f"{source}: {each}" for each in wrong[:MISTAKES_MAX]), *more)
     nodes = cib.section("nodes")
-    named = [node.get("uname") for node in (nodes if nodes is not None else ()) if node.get("type", "member") in ("member", "normal")]
+    named = [
+        node.get("uname")
+        for node in (nodes if nodes is not None else ())
+        if node.get("type", "member") in ("member", "normal")
+    ]
     ours = [node.name for node in settings.nodes]
     if named and not set(named) & set(ours):
         theirs = ", ".join(str(name) for name in named)
-        raise NothingToProve(f"{source} is of another cluster: it has the nodes {theirs}, and quorate.toml has {', '.join(ours)}")
+        raise NothingToProve(
+            f"{source} is of another cluster: it has the nodes {theirs}, and quorate.toml has {', '.join(ours)}"
+        )
 
 
 _REFERENCES = ("rsc", "with-rsc", "first", "then", "node")
@@ -272,13 +302,21 @@ def without(cib: Cib) -> tuple[Cib, tuple[str, ...]]:
     """A configuration that can be played, and a few words for each thing that it lacks."""
     copy = cib.copy()
     told: dict[str, str] = {}  # id -> words
-    for element in [each for each in copy.configuration.iter("bundle") if each.find("primitive") is None or each.find("rkt") is not None]:
+    for element in [
+        each
+        for each in copy.configuration.iter("bundle")
+        if each.find("primitive") is None or each.find("rkt") is not None
+    ]:
         name = element.get("id") or ""
-        told |= {name: f"bundle {name}"} | {each.get("id") or "": f"bundle {name}" for each in element.iter("primitive")}
+        told |= {name: f"bundle {name}"} | {
+            each.get("id") or "": f"bundle {name}" for each in element.iter("primitive")
+        }
         _drop(element)
     constraints = copy.section("constraints")
     for element in list(constraints.iter()) if constraints is not None and told else ():
-        names = {element.get(name) for name in _REFERENCES} | ({element.get("id")} if element.tag == "resource_ref" else set())
+        names = {element.get(name) for name in _REFERENCES} | (
+            {element.get("id")} if element.tag == "resource_ref" else set()
+        )
         if names & set(told):
             _drop(element)
     copy.touch()
@@ -288,7 +326,9 @@ def without(cib: Cib) -> tuple[Cib, tuple[str, ...]]:
 def after_maintenance(cib: Cib) -> Cib:
     """What runs goes on running then. In the simulated cluster nothing runs yet, so nothing would be started."""
     copy = cib.copy()
-    for pair in [each for each in copy.configuration.iterfind("crm_config//nvpair") if each.get("name") == "maintenance-mode"]:
+    for pair in [
+        each for each in copy.configuration.iterfind("crm_config//nvpair") if each.get("name") == "maintenance-mode"
+    ]:
         pair.set("value", "false")
     copy.touch()
     return copy

@@ -14,9 +14,13 @@ from .verdicts import Verdict, Word
 _SPACE = "http://www.w3.org/2000/svg"
 _STYLE = "svg{font:13px system-ui,sans-serif;background:#fff}text{fill:#222}.soft{fill:#667}"
 _FILL = {
-    Word.SURVIVES: "#e6f4ea", Word.OUTAGE: "#fff4ce", Word.AT_RISK: "#ffe0b8", Word.STAYS_DOWN: "#f8c9c4", Word.ALL_DOWN: "#f8c9c4",
+    Word.SURVIVES: "#e6f4ea",
+    Word.OUTAGE: "#fff4ce",
+    Word.AT_RISK: "#ffe0b8",
+    Word.STAYS_DOWN: "#f8c9c4",
+    Word.ALL_DOWN: "#f8c9c4",
     Word.UNSAFE: "#e5867c",
-}  # fmt: skip
+}
 _BARS = ("#0969da", "#1a7f37", "#8250df", "#6e7781", "#9a6700", "#0b7285")
 _LETTER, _ROW, _CELL = 7, 22, 96
 
@@ -69,7 +73,13 @@ def time_line(proof: Proof, run: CaseRun) -> bytes:
     for lane, top in place.items():
         _text(picture, 8, top + 13, " ".join(lane), **{"class": "soft"})
     for part in range(6):
-        _text(picture, left + right * part / 5, _ROW * len(lanes) + 26, f"{whole * part / 5000:.0f} s", **{"class": "soft"})
+        _text(
+            picture,
+            left + right * part / 5,
+            _ROW * len(lanes) + 26,
+            f"{whole * part / 5000:.0f} s",
+            **{"class": "soft"},
+        )
     verdict = next(iter(proof.verdicts))
     _add(picture, "title", {}).text = f"{verdict.text}: {short(verdict)}"
     return _written(picture)

@@ -44,7 +44,11 @@ def places(settings: Settings, devices: Sequence[Device], hosts: Iterable[str] =
             found[link.name] = NetworkPlace(name=link.name, links=[link.name])
             continue
         addresses = list(link.addresses.values())
-        place = at(addresses[0]) if not _is_on_this_machine(addresses[0]) else found.setdefault(link.name, NetworkPlace(name=link.name))
+        place = (
+            at(addresses[0])
+            if not _is_on_this_machine(addresses[0])
+            else found.setdefault(link.name, NetworkPlace(name=link.name))
+        )
         place.links.append(link.name)
     for arbiter in settings.arbiters:
         for address in hosts_of(arbiter):

@@ -53,9 +53,15 @@ def formed(settings: Settings, cib: Cib, recorded: Measured | None = None) -> tu
 
 
 def prove(
-    settings: Settings, cib: Cib, *, jobs: int = 0, chosen: Callable[[Case], bool] = lambda fault: True, seeds: int = RACES,
-    in_pairs: bool = False, recorded: Measured | None = None,
-) -> Proof:  # fmt: skip
+    settings: Settings,
+    cib: Cib,
+    *,
+    jobs: int = 0,
+    chosen: Callable[[Case], bool] = lambda fault: True,
+    seeds: int = RACES,
+    in_pairs: bool = False,
+    recorded: Measured | None = None,
+) -> Proof:
     """Plays the faults on a cluster, and judges each.
 
     `chosen`: cases that are played. `seeds`: at most so many of each. `in_pairs`: two at a time instead.
@@ -101,7 +107,16 @@ def _work(cluster: ProvedCluster, fault: Case, seed: int, known: Known) -> Calla
 
 
 def verdict(fault: Case, runs: Sequence[CaseRun], order: Sequence[str]) -> Verdict:
-    return judged(runs, order, id=fault.id, said=fault.said, key=fault.key, kind=fault.kind, count=fault.count, service=fault.service)
+    return judged(
+        runs,
+        order,
+        id=fault.id,
+        said=fault.said,
+        key=fault.key,
+        kind=fault.kind,
+        count=fault.count,
+        service=fault.service,
+    )
 
 
 def processors() -> int:

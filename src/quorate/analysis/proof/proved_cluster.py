@@ -82,7 +82,11 @@ class ProvedCluster(SimulatedCluster):
         self.times = Times(cib, recorded)
         self.agents = self.doings = ConfiguredAgents(self.between, self.services, self.times)
         self.doings.lacks = lambda node, service: not all(self.answers(node, host) for host in service.needs)
-        asked = (host for service in self.services.values() for host in (*service.needs, *(service.ping.hosts if service.ping else ())))
+        asked = (
+            host
+            for service in self.services.values()
+            for host in (*service.needs, *(service.ping.hosts if service.ping else ()))
+        )
         hosts = dict.fromkeys(asked)
         self.switches = places(settings, tuple(self.power.values()), hosts)
         self.silent: set[str] = set()  # machines outside that do not answer; membership only
@@ -92,10 +96,16 @@ class ProvedCluster(SimulatedCluster):
         self.longest_stop_ms = longest_stop_ms(cib)
         promises = planned_promises(settings, cib, options_at(cib, 0))
         self.failover_ms = max((entry.failover_ms for entry in promises), default=0)  # without a fence device
-        starts = [self.times.ns(each.id, operation, each.agent) for each in self.services.values() for operation in ("start", "promote")]
+        starts = [
+            self.times.ns(each.id, operation, each.agent)
+            for each in self.services.values()
+            for operation in ("start", "promote")
+        ]
         self.starts_ns = sum(starts)  # all services, one after the other
         looking = (each.monitor_ms for each in self.services.values() if each.ping is not None)
-        self.notices_ns = max((*looking, _device_monitor_ms(cib)), default=0) * MILLISECOND  # what agents look for outside
+        self.notices_ns = (
+            max((*looking, _device_monitor_ms(cib)), default=0) * MILLISECOND
+        )  # what agents look for outside
         self.forgets_ns = min(FORGETS_NS_MAX, failure_timeout_ms(cib) * MILLISECOND)  # failures, by themselves
         self.watch = ServiceWatch(self, self.services)
         provided = guests(cib)
@@ -121,8 +131,6 @@ class ProvedCluster(SimulatedCluster):
                 if a is not b and not {a.name, b.name} <= set(link.devices):
                     self.network.cut(a.id, b.id, link.name)
 
-    # ---- the beginning ----------------------------------------------------------------------------------------------
-
     def form(self) -> bool:
         """Whether the cluster has come to rest; what does not run then does not run without any fault."""
         for node in self.nodes.values():
@@ -143,11 +151,18 @@ class ProvedCluster(SimulatedCluster):
             status.append(etree.fromstring(etree.tostring(self._tickets)))
             serial, request = self.new_request("tickets")
             xml = etree.tostring(status)
-            self.ask(name, protocol.CibChange(serial=serial, request=request, kind="modify", section="status", xml=xml, allow_create=True))
+            self.ask(
+                name,
+                protocol.CibChange(
+                    serial=serial, request=request, kind="modify", section="status", xml=xml, allow_create=True
+                ),
+            )
         for node, attribute, value in self._attributes:
             self.set_attribute(node, attribute, value)
             if attribute.startswith(FAILURES):
-                self.set_attribute(node, f"last-failure-{attribute.removeprefix(FAILURES)}", str(self.places[node].wall))
+                self.set_attribute(
+                    node, f"last-failure-{attribute.removeprefix(FAILURES)}", str(self.places[node].wall)
+                )
         self.world.run_until(self.world.now + 2 * SECOND)
 
     def set_attribute(self, node: str, name: str, value: str) -> None:
@@ -158,8 +173,6 @@ class ProvedCluster(SimulatedCluster):
 
     def listed(self, device: str) -> str:
         return "\n".join(name for name in self.places if name not in self.guest_names)
-
-    # ---- rest -------------------------------------------------------------------------------------------------------
 
     def rests(self, longest_ns: int) -> bool:
         """Lets time pass until nothing goes on, or for so long."""
@@ -178,7 +191,10 @@ class ProvedCluster(SimulatedCluster):
         return [
             node
             for node in self.nodes.values()
-            if node.machine.is_on and node.manager is not None and node.manager_process.stopped_until <= now and not node.departed
+            if node.machine.is_on
+            and node.manager is not None
+            and node.manager_process.stopped_until <= now
+            and not node.departed
         ]
 
     def busy(self) -> str:
@@ -207,16 +223,18 @@ class ProvedCluster(SimulatedCluster):
     @property
     def quorate(self) -> list[str]:
         """Nodes that can act and have quorum."""
-        return [node.name for node in self.awake() if node.manager is not None and node.manager.situation.rights.quorate]
+        return [
+            node.name for node in self.awake() if node.manager is not None and node.manager.situation.rights.quorate
+        ]
 
     @property
     def unfenced(self) -> dict[str, str]:
         """Nodes that are really lost, and that the others cannot fence: why. Who is cut off itself may say so of all others."""
-        here = {node.name for node in self.awake()} | {name for name, far in self.remotes.items() if far.machine.is_on and far.is_plugged}
+        here = {node.name for node in self.awake()} | {
+            name for name, far in self.remotes.items() if far.machine.is_on and far.is_plugged
+        }
         here -= self.watch.unreachable
         return {name: why for name, why in self.watch.unfenced.items() if name not in here}
-
-    # ---- what can fail ----------------------------------------------------------------------------------------------
 
     def freeze(self, name: str) -> None:
         """The whole machine stands still with its guests, for longer than anybody watches."""
@@ -274,8 +292,6 @@ class ProvedCluster(SimulatedCluster):
             if self.services[service].is_heard and node in self.nodes:
                 news = ev.ServiceNews(about="service", name=resource, has_crashed=True)
                 self.world.after(NEWS_NS, partial(self.nodes[node].learns, news))
-
-    # ---- power ------------------------------------------------------------------------------------------------------
 
     def fence(self, by: str, effect: fx.RunFenceAgent, done: Callable[[int], None]) -> None:
         device, target = self.power.get(effect.device), effect.parameters.get("nodename", "")
@@ -390,9 +406,6 @@ def _device_monitor_ms(cib: Cib) -> int:
     return max((monitor_ms(cib, device) for device in found if device is not None), default=0)
 
 
-# ---- the CIB of the simulated cluster ------------------------------------------------------------------------------------
-
-
 def staged(cib: Cib, settings: Settings) -> bytes:
     """The configuration with the nodes of quorate.toml, without status and without what was agreed elsewhere."""
     copy = cib.copy()
@@ -419,5 +432,6 @@ def _attributes(cib: Cib, names: Collection[str]) -> list[tuple[str, str, str]]:
         (state.get("uname") or "", pair.get("name") or "", pair.get("value") or "")
         for state in cib.status.iterchildren("node_state")
         for pair in state.iterfind("transient_attributes/instance_attributes/nvpair")
-        if state.get("uname") in names and (not (name := pair.get("name") or "").startswith(_KEPT) or name.startswith(_HEALTH))
+        if state.get("uname") in names
+        and (not (name := pair.get("name") or "").startswith(_KEPT) or name.startswith(_HEALTH))
     ]

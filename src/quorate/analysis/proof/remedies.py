@@ -83,7 +83,9 @@ def remedies(inputs: Inputs, proof: Proof, jobs: int = 0) -> dict[str, Remedy]:
                     continue
                 found[group[0].id] = Remedy(lines=candidate.lines)  # a step towards a cluster in which all runs
                 break
-            keys = {each.key for each in group[:AT_ONCE_MAX]} | {each.key for each in proof.verdicts if each.kind == "node"}
+            keys = {each.key for each in group[:AT_ONCE_MAX]} | {
+                each.key for each in proof.verdicts if each.kind == "node"
+            }
             costs = _played(inputs, candidate, keys, jobs)
             cured = [each for each in group if _helps(each, costs, proof)]
             found |= {each.id: Remedy(lines=candidate.lines) for each in cured}
@@ -95,7 +97,11 @@ def remedies(inputs: Inputs, proof: Proof, jobs: int = 0) -> dict[str, Remedy]:
 
 def _by_watchdog(inputs: Inputs, proof: Proof, jobs: int) -> dict[str, Remedy]:
     """Return the remedy for nodes that are lost together with their fence device, if watchdogs would let their services fail over."""
-    stuck = [each for each in proof.verdicts if each.word is Word.STAYS_DOWN and each.worst.awaited and not is_avoidable(each, proof)]
+    stuck = [
+        each
+        for each in proof.verdicts
+        if each.word is Word.STAYS_DOWN and each.worst.awaited and not is_avoidable(each, proof)
+    ]
     candidate = watchdog_candidate(inputs)
     if not stuck or candidate is None:
         return {}
@@ -108,12 +114,24 @@ def _symptoms(each: Verdict, proof: Proof) -> object:
     if is_unseen(each, proof):
         return each.count, each.word, "unseen"
     own = each.service if not run.awaited and each.word < Word.ALL_DOWN else ""
-    return each.count, each.word, run.was_dark, run.awaited, own, tuple((cause.kind, cause.subject) for cause in each.because[:3])
+    return (
+        each.count,
+        each.word,
+        run.was_dark,
+        run.awaited,
+        own,
+        tuple((cause.kind, cause.subject) for cause in each.because[:3]),
+    )
 
 
 def is_unseen(each: Verdict, proof: Proof) -> bool:
     """Nobody looks whether the service lives."""
-    return bool(each.service) and not proof.monitors.get(each.service) and not each.worst.awaited and each.word is Word.STAYS_DOWN
+    return (
+        bool(each.service)
+        and not proof.monitors.get(each.service)
+        and not each.worst.awaited
+        and each.word is Word.STAYS_DOWN
+    )
 
 
 def is_avoidable(each: Verdict, proof: Proof) -> bool:
@@ -124,20 +142,35 @@ def is_avoidable(each: Verdict, proof: Proof) -> bool:
     if each.word is Word.AT_RISK:
         return True
     if each.is_grave:
-        return each.count == 1 or (each.kind in ("service", "network") and (each.worst.was_dark or not each.worst.awaited))
+        return each.count == 1 or (
+            each.kind in ("service", "network") and (each.worst.was_dark or not each.worst.awaited)
+        )
     if each.word is not Word.OUTAGE or each.kind == "device" or _is_of_a_failure(each.said):
         return False
     is_whole = any(name in proof.clones for name in each.services)
     is_unseen = proof.monitors.get(each.service, 0) >= LONG_MONITOR_MS
     returns = each.kind == "node" and max(each.worst.times.values(), default=0) > 1
     is_shot = bool(each.worst.fenced) and each.kind == "service"  # for a service that simply dies
-    return is_shot or bool(each.worst.fenced and proof.late) or (is_whole and each.kind != "network") or is_unseen or returns
+    return (
+        is_shot
+        or bool(each.worst.fenced and proof.late)
+        or (is_whole and each.kind != "network")
+        or is_unseen
+        or returns
+    )
 
 
-_FAILURES = frozenset({
-    "proving.place-fails", "proving.links-fail", "proving.networks-fail", "proving.fails", "proving.power-and", "proving.dies-fails",
-    "proving.dies-late",
-})  # fmt: skip
+_FAILURES = frozenset(
+    {
+        "proving.place-fails",
+        "proving.links-fail",
+        "proving.networks-fail",
+        "proving.fails",
+        "proving.power-and",
+        "proving.dies-fails",
+        "proving.dies-late",
+    }
+)
 
 
 def _is_of_a_failure(fault: Sentence) -> bool:
@@ -158,7 +191,9 @@ def _helps(each: Verdict, costs: dict[str, Cost], proof: Proof) -> bool:
     if after is None or after >= cost_of(each) or after.word >= Word.AT_RISK:
         return False
     before = {one.key: one.word for one in proof.verdicts}
-    return all(cost.word <= before.get(key, Word.SURVIVES) or cost.word < Word.STAYS_DOWN for key, cost in costs.items())
+    return all(
+        cost.word <= before.get(key, Word.SURVIVES) or cost.word < Word.STAYS_DOWN for key, cost in costs.items()
+    )
 
 
 def _played(inputs: Inputs, candidate: Candidate, keys: Collection[str], jobs: int) -> dict[str, Cost]:
@@ -172,7 +207,9 @@ def _played(inputs: Inputs, candidate: Candidate, keys: Collection[str], jobs: i
         if changed is None:
             return _encoder.encode({})
 
-        again = prove(changed.settings, changed.cib, jobs=jobs, chosen=lambda fault: fault.key in keys, recorded=inputs.recorded)
+        again = prove(
+            changed.settings, changed.cib, jobs=jobs, chosen=lambda fault: fault.key in keys, recorded=inputs.recorded
+        )
         if not all(each.is_played for each in again.verdicts):
             return _encoder.encode({})
         costs = {each.key: cost_of(each) for each in again.verdicts}
@@ -197,14 +234,22 @@ def carried_out_on(inputs: Inputs, candidate: Candidate) -> Inputs | None:
         for words in commands:
             said = io.StringIO()
             call = Invocation(
-                name="crm", args=["-F", *words], out=said, err=said, user="root", environ={"CIB_file": path},
-                wall=lambda: float(WALL_EPOCH), asks_agents=False,
-            )  # fmt: skip
+                name="crm",
+                args=["-F", *words],
+                out=said,
+                err=said,
+                user="root",
+                environ={"CIB_file": path},
+                wall=lambda: float(WALL_EPOCH),
+                asks_agents=False,
+            )
             if crm.main(call):
                 return None
         with open(path, "rb") as file:
             cib = Cib.parse(file.read())
-    for pair in failures(cib, candidate.cleaned) if candidate.cleaned else ():  # the shell does this with a running cluster only
+    for pair in (
+        failures(cib, candidate.cleaned) if candidate.cleaned else ()
+    ):  # the shell does this with a running cluster only
         drop(pair)
     return msgspec.structs.replace(inputs, settings=settings, cib=cib)
 

@@ -26,7 +26,6 @@ from .configured import Manner
 from .proved_cluster import STEP_NS, ProvedCluster
 from .watch import Span
 
-# ---- the time line ---------------------------------------------------------------------------------------------------
 # The time line of one run, as people tell it: what was reported, what agents did, whose power was taken.
 
 
@@ -75,9 +74,6 @@ class Story(Observer):
 
     def lost_power(self, node: str) -> None:
         self._tell(node, "has no power any more")
-
-
-# ---- the run ---------------------------------------------------------------------------------------------------------
 
 
 LEAST_NS = 15 * SECOND  # after the last change: by then a fault is noticed, or a node that boots alone has begun to act
@@ -155,13 +151,19 @@ def without_fault(cluster: ProvedCluster) -> CaseRun:
     """What does not run although nothing has failed, and is not meant to be stopped."""
     down = tuple(name for name in cluster.services if not cluster.watch.serves(name))
     because = why(cluster, down) if down else {}
-    tops = {cluster.services[name].top for name, causes in because.items() if any(cause.kind in INTENDED for cause in causes)}
+    tops = {
+        cluster.services[name].top
+        for name, causes in because.items()
+        if any(cause.kind in INTENDED for cause in causes)
+    }
     off = tuple(name for name in down if cluster.services[name].top in tops)
     down = tuple(name for name in down if name not in off)
     because = {name: causes for name, causes in because.items() if name in down}
     is_quorate = bool(cluster.quorate)
     away = dict.fromkeys(down, 0)
-    return CaseRun(seed=0, away_ms=away, down=down, off=off, because=because, is_quorate=is_quorate, digest=cluster.world.digest)
+    return CaseRun(
+        seed=0, away_ms=away, down=down, off=off, because=because, is_quorate=is_quorate, digest=cluster.world.digest
+    )
 
 
 def _pass(cluster: ProvedCluster, fault: Case, before: list[str], known: Known) -> Rest | None:
@@ -172,7 +174,9 @@ def _pass(cluster: ProvedCluster, fault: Case, before: list[str], known: Known) 
     while watch.began is None:
         world.run_until(world.now + STEP_NS)
     began = watch.began
-    patience_ns = QUIET_NS + interval_ns + _postponed_ns(cluster) + cluster.longest_stop_ms * MILLISECOND + cluster.forgets_ns
+    patience_ns = (
+        QUIET_NS + interval_ns + _postponed_ns(cluster) + cluster.longest_stop_ms * MILLISECOND + cluster.forgets_ns
+    )
     patience_ns += cluster.starts_ns + cluster.failover_ms * MILLISECOND
     end = began + WATCHED_NS + patience_ns
     while world.now < min(end, watch.changed_at + patience_ns):
@@ -190,7 +194,11 @@ def _pass(cluster: ProvedCluster, fault: Case, before: list[str], known: Known) 
 
 def _postponed_ns(cluster: ProvedCluster) -> int:
     """What arbiters that wait for time put off."""
-    found = [each.number("takeover_ms") for each in cluster.settings.arbiters if each.nature is Nature.POSTPONE and each.kind == "delay"]
+    found = [
+        each.number("takeover_ms")
+        for each in cluster.settings.arbiters
+        if each.nature is Nature.POSTPONE and each.kind == "delay"
+    ]
     return max(found, default=0) * MILLISECOND
 
 
@@ -241,7 +249,11 @@ def why(cluster: ProvedCluster, names: tuple[str, ...]) -> dict[str, tuple[cause
             continue
         tops.add(top)
         views = [causes.explain(done, part) for part in primitives(rsc)]
-        told = [cause for view in views for cause in (*view.blocked, *view.not_running, *view.not_promoted, *view.awaited, *view.failures)]
+        told = [
+            cause
+            for view in views
+            for cause in (*view.blocked, *view.not_running, *view.not_promoted, *view.awaited, *view.failures)
+        ]
         told += [cause for view in views for one in view.nodes if one.verdict != "chosen" for cause in one.because]
         found[name] = tuple(dict.fromkeys((*told, *_kept_apart(cluster, judges[0].manager.state.cib, name))))
     return found
@@ -260,7 +272,6 @@ def _kept_apart(cluster: ProvedCluster, cib: Cib, name: str) -> Iterator[causes.
             yield causes.Because(kind="colocation", subject=each.get("id"), resource=other, score=-INFINITY)
 
 
-# ---- nodes that come back --------------------------------------------------------------------------------------------
 # Fenced nodes come back to a cluster that is at rest. The same follows from the same, so that it is played once and not after each fault.
 # A `Rest` names all that decides what follows. Where anything but the absence of nodes is unusual, it has no name, and the run is played
 # to its end.
@@ -289,9 +300,11 @@ class Rest(msgspec.Struct, frozen=True, kw_only=True):
     def of(cls, cluster: ProvedCluster) -> Rest:
         watch = cluster.watch
         return cls(
-            name=_name(cluster), digest=cluster.world.digest, times=dict(watch.times_away),
+            name=_name(cluster),
+            digest=cluster.world.digest,
+            times=dict(watch.times_away),
             away={name: watch.away_ns(name) for name in cluster.services},
-        )  # fmt: skip
+        )
 
     def is_kept(self, cluster: ProvedCluster) -> bool:
         """Whether no service has been away since."""
@@ -302,22 +315,41 @@ class Rest(msgspec.Struct, frozen=True, kw_only=True):
 def awaits_return(cluster: ProvedCluster) -> bool:
     """Nodes are off and will boot, and all others can act."""
     absent = [node for node in cluster.places.values() if not node.machine.is_on]
-    return bool(absent) and not any(node.unplugged for node in absent) and len(cluster.awake()) + len(absent) == len(cluster.places)
+    return (
+        bool(absent)
+        and not any(node.unplugged for node in absent)
+        and len(cluster.awake()) + len(absent) == len(cluster.places)
+    )
 
 
 def _name(cluster: ProvedCluster) -> str:
     """A digest of the cluster's state. It is "" if something else has failed, and may fail yet."""
-    is_odd = cluster.remotes or cluster.network.has_cuts() or cluster.dark or cluster.silent or cluster.broken or cluster.broken_arbiters
+    is_odd = (
+        cluster.remotes
+        or cluster.network.has_cuts()
+        or cluster.dark
+        or cluster.silent
+        or cluster.broken
+        or cluster.broken_arbiters
+    )
     nodes = cluster.nodes.values()
-    judge = next((node.manager for node in cluster.awake() if node.manager is not None and node.manager.situation.synced), None)
+    judge = next(
+        (node.manager for node in cluster.awake() if node.manager is not None and node.manager.situation.synced), None
+    )
     if is_odd or judge is None or any(node.ahead_s or node.machine.disk.is_full for node in nodes):
         return ""
     cib = judge.state.cib
-    lives = [(node.name, sorted((name, life.is_promoted) for name, life in node.machine.services.items())) for node in nodes]
+    lives = [
+        (node.name, sorted((name, life.is_promoted) for name, life in node.machine.services.items())) for node in nodes
+    ]
     everywhere = {name for name, service in cluster.services.items() if service.manner is not Manner.ONE}
-    troubles = sorted(key for key in cluster.doings.troubles if key[1] in everywhere)  # these start again on a node that comes back
+    troubles = sorted(
+        key for key in cluster.doings.troubles if key[1] in everywhere
+    )  # these start again on a node that comes back
     disks = [node.machine.disk.delay_ns for node in nodes]
-    told = repr((cib.config_digest(), lives, troubles, disks, sorted(_remembered(cib.status.iterchildren("node_state")))))
+    told = repr(
+        (cib.config_digest(), lives, troubles, disks, sorted(_remembered(cib.status.iterchildren("node_state"))))
+    )
     return hashlib.sha256(told.encode()).hexdigest()
 
 

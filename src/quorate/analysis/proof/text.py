@@ -30,9 +30,19 @@ _FIRST = ("undefended", "fencing", "quorum", "ticket", "standby")  # causes that
 _OF_OTHERS = ("colocation", "needs")  # what says nothing where the other one is down, too
 _LAST = ("clone-limit",)  # what says little beside others
 _AGAIN = ("restart", "demote", "ignore", "fence")  # on-fail by which a service comes back
-_BEHIND = frozenset({  # causes that follow from others
-    "stickiness", "best", "failure", "node-offline", "no-node", "failed", "forbidden", "needs", "node-unclean",
-})  # fmt: skip
+_BEHIND = frozenset(
+    {  # causes that follow from others
+        "stickiness",
+        "best",
+        "failure",
+        "node-offline",
+        "no-node",
+        "failed",
+        "forbidden",
+        "needs",
+        "node-unclean",
+    }
+)
 
 
 def lines(inputs: Inputs, proof: Proof, remedies: dict[str, Remedy], *, verbose: bool = False) -> list[str]:
@@ -41,22 +51,33 @@ def lines(inputs: Inputs, proof: Proof, remedies: dict[str, Remedy], *, verbose:
     found += [f"{'MEMORY':<{HEAD}}{in_words(each.said)}" for each in inputs.crowded]
     found += [f"{'PROMISE':<{HEAD}}{in_words(sentence)}" for sentence in summarize_promises(inputs.promises)]
     if inputs.is_maintained:
-        found.append(f"{'MAINTENANCE':<{HEAD}}nobody mends a fault until `crm maintenance off`; this is what happens afterwards")
+        found.append(
+            f"{'MAINTENANCE':<{HEAD}}nobody mends a fault until `crm maintenance off`; this is what happens afterwards"
+        )
     if not any(each.word is Word.UNSAFE for each in proof.verdicts):
         found.append(f"{Word.UNSAFE.text:<{HEAD}}none: no service ever had two owners")
     hidden, told = 0, set[tuple[str, ...]]()
-    width = max(TEXT, min(WIDTH_MAX, 2 + max((len(each.text) for each in proof.verdicts if each.word > Word.OUTAGE), default=0)))
+    width = max(
+        TEXT, min(WIDTH_MAX, 2 + max((len(each.text) for each in proof.verdicts if each.word > Word.OUTAGE), default=0))
+    )
     for word in (Word.UNSAFE, Word.ALL_DOWN, Word.STAYS_DOWN, Word.AT_RISK):
         alike: dict[object, list[Verdict]] = {}  # by the cause, and whether something helps
-        for each in sorted((each for each in proof.verdicts if each.word is word), key=lambda each: (each.count, each.id not in remedies)):
-            has_way_out = each.id in remedies or is_unseen(each, proof)  # of many without a monitor not each is played again
+        for each in sorted(
+            (each for each in proof.verdicts if each.word is word),
+            key=lambda each: (each.count, each.id not in remedies),
+        ):
+            has_way_out = each.id in remedies or is_unseen(
+                each, proof
+            )  # of many without a monitor not each is played again
             alike.setdefault((each.count > 1, has_way_out, cause_of(each, proof)), []).append(each)
         for number, rows in enumerate(alike.values()):
             if number >= ROWS_MAX and not verbose:
                 hidden += len(rows)
                 continue
             found += [row(each, proof, width) for each in rows] if verbose else [row(rows[0], proof, width, rows)]
-            todo = tuple(dict.fromkeys(line for each in rows if each.id in remedies for line in remedies[each.id].lines))
+            todo = tuple(
+                dict.fromkeys(line for each in rows if each.id in remedies for line in remedies[each.id].lines)
+            )
             found += _what_to_do((AS_ABOVE,) if todo and todo in told else todo, rows[0])
             told.add(todo)
     outages = sorted((each for each in faults if each.word is Word.OUTAGE), key=lambda each: -each.seconds)
@@ -72,7 +93,9 @@ def lines(inputs: Inputs, proof: Proof, remedies: dict[str, Remedy], *, verbose:
         found += [f"{'survived':<{HEAD}}{each.text}" for each in survived]
     if proof.off:
         found.append(f"{'switched off':<{HEAD}} {names(proof.off)} (target-role or a cluster option)")
-    found.append(_last(inputs, hidden, len(outages) - len(shown), len(survived), verbose=verbose, is_played=bool(faults)))
+    found.append(
+        _last(inputs, hidden, len(outages) - len(shown), len(survived), verbose=verbose, is_played=bool(faults))
+    )
     found += [f"{'not played':<{HEAD}}{each.text}: {each.problem}" for each in proof.verdicts if each.problem]
     return found
 
@@ -147,7 +170,9 @@ def remark(each: Verdict, proof: Proof, alike: Sequence[Verdict] = ()) -> Said:
     reset: Said = say("proving.self-fenced", nodes=run.struck) if run.struck else ""
     match each.word:
         case Word.UNSAFE:
-            return _joined(*(say("proving.twice", name=name, nodes=tuple(nodes)) for name, nodes in list(run.owners.items())[:2]))
+            return _joined(
+                *(say("proving.twice", name=name, nodes=tuple(nodes)) for name, nodes in list(run.owners.items())[:2])
+            )
         case Word.ALL_DOWN if run.was_dark:
             shooters = tuple(sorted(name for name, by in run.fenced.items() if run.fenced.get(by) == name))
             if run.astray:
@@ -167,7 +192,14 @@ def remark(each: Verdict, proof: Proof, alike: Sequence[Verdict] = ()) -> Said:
         case Word.AT_RISK:
             return say("proving.refused", whom=whom)
         case Word.OUTAGE:
-            return _joined(_names(each.services), fenced, reset, _late(each, proof) if fenced else "", _unseen(each, proof), _again(each))
+            return _joined(
+                _names(each.services),
+                fenced,
+                reset,
+                _late(each, proof) if fenced else "",
+                _unseen(each, proof),
+                _again(each),
+            )
     return ""
 
 
@@ -222,7 +254,9 @@ def _why(each: Verdict, proof: Proof, alike: Sequence[Verdict] = ()) -> Said:
     if each.service in proof.promoted and proof.demotes.get(each.service, "restart") not in _AGAIN:
         return say("proving.demote-fails", wish=proof.demotes[each.service])
     if each.text == NO_FAULT:  # several things may be wrong
-        found = dict.fromkeys(said(first[0]) for causes in each.worst.because.values() if (first := telling(each, causes, proof)))
+        found = dict.fromkeys(
+            said(first[0]) for causes in each.worst.because.values() if (first := telling(each, causes, proof))
+        )
         return _joined(*list(found)[:REASONS_MAX])
     cause = next(iter(telling(each, each.because, proof)), None)
     return said(cause) if cause is not None else ""
@@ -234,7 +268,9 @@ def telling(each: Verdict, causes: Sequence[Because], proof: Proof) -> list[Beca
     down = {*each.worst.down, *(proof.tops.get(name, "") for name in each.worst.down)}
     found = [cause for cause in causes if cause.kind not in behind and (cause.score or 0) <= 0]
     own = [cause for cause in found if cause.detail != "implied"] or found
-    own = [cause for cause in own if cause.kind not in _OF_OTHERS or (cause.resource or "").partition(":")[0] not in down] or own
+    own = [
+        cause for cause in own if cause.kind not in _OF_OTHERS or (cause.resource or "").partition(":")[0] not in down
+    ] or own
     return sorted(own, key=lambda cause: (cause.kind not in _FIRST, cause.kind in _LAST))
 
 
@@ -254,7 +290,6 @@ def _longest(outages: Sequence[Verdict]) -> list[Verdict]:
     return list(found.values())
 
 
-# ---- two proofs compared ---------------------------------------------------------------------------------------------
 # `--against OLD.xml`: which faults end otherwise with the new configuration.
 
 
@@ -291,6 +326,8 @@ def comparison(old: Proof, new: Proof) -> Iterator[str]:
             told = in_words(remark(after[each.key], new)) if each.key in after else ""
             yield f"{head:<8}{each.text:<39} {was} -> {now}{f': {told}' if told else ''}"
     unknown = [each for each in new.verdicts if not (each.is_played and before.get(each.key, each).is_played)]
-    yield from (f"unknown {each.text:<39} it cannot be played: {each.problem or before[each.key].problem}" for each in unknown)
+    yield from (
+        f"unknown {each.text:<39} it cannot be played: {each.problem or before[each.key].problem}" for each in unknown
+    )
     same = len(new.verdicts) - len(unknown) - len([each for each in (*worse, *better) if each.key in after])
     yield f"{same} of {len(new.verdicts)} faults end as before"

@@ -26,7 +26,18 @@ LONGER_MS = 1_000  # than the time after which it was ended: at least so much
 ASSUMED_MS = {"start": 1_000, "stop": 1_000, "promote": 1_000, "demote": 1_000, "migrate_to": 3_000}
 SHORT_MS = 50  # monitor, notify and the like
 _DATABASE = {"start": 5_000, "stop": 5_000, "promote": 3_000}
-_DATABASES = ("pgsql", "pgsqlms", "mysql", "mariadb", "galera", "oracle", "db2", "SAPHana", "SAPDatabase", "SAPInstance")
+_DATABASES = (
+    "pgsql",
+    "pgsqlms",
+    "mysql",
+    "mariadb",
+    "galera",
+    "oracle",
+    "db2",
+    "SAPHana",
+    "SAPDatabase",
+    "SAPInstance",
+)
 ASSUMED_OF: dict[str, dict[str, int]] = {
     **dict.fromkeys(_DATABASES, _DATABASE),
     "VirtualDomain": {"start": 5_000, "stop": 25_000, "migrate_to": 10_000},
@@ -95,17 +106,18 @@ def late(cib: Cib, services: Iterable[ProvedService], times: Times) -> tuple[Lat
     """The actions that need too long for their timeouts, in the order of the configuration."""
     found = [
         Late(
-            resource=service.id, operation=operation, needs_ms=times.ms(service.id, operation, service.agent),
+            resource=service.id,
+            operation=operation,
+            needs_ms=times.ms(service.id, operation, service.agent),
             may_ms=timeout_ms(cib, service.id, operation),
         )
         for service in services
         for operation in CHANGES
         if operation in ("start", "stop") or service.manner is Manner.PROMOTED
-    ]  # fmt: skip
+    ]
     return tuple(each for each in found if each.needs_ms > each.may_ms)
 
 
-# ---- the times in the recording --------------------------------------------------------------------------------------
 # How long agents and fence devices have really needed, by the recording of this node. Every node hears of all of them.
 
 
@@ -155,7 +167,11 @@ def longest_times(facts: Iterator[Fact]) -> Measured:
         elif fact.kind is EntryKind.FENCED and fact.key in begun and fact.by:
             _note(found, (fact.by, FENCING), fact.at - begun[fact.key])
         elif fact.took and not fact.is_device and (fact.kind is EntryKind.DONE or fact.is_cut_off):
-            _note(found, (plain(fact.resource), fact.operation), fact.took + (LONGER_MS * MILLISECOND if fact.is_cut_off else 0))
+            _note(
+                found,
+                (plain(fact.resource), fact.operation),
+                fact.took + (LONGER_MS * MILLISECOND if fact.is_cut_off else 0),
+            )
     return found
 
 

@@ -87,7 +87,9 @@ def judged(runs: Sequence[CaseRun], order: Sequence[str], count: int, **fault: o
     played = [run for run in runs if not run.problem] or list(runs)
     worst = max(played, key=lambda run: (word_of(run, count), max(run.away_ms.values(), default=0), -run.seed))
     word = word_of(worst, count)
-    concerned = {Word.UNSAFE: worst.owners, Word.STAYS_DOWN: worst.down, Word.AT_RISK: worst.refused}.get(word, worst.away_ms)
+    concerned = {Word.UNSAFE: worst.owners, Word.STAYS_DOWN: worst.down, Word.AT_RISK: worst.refused}.get(
+        word, worst.away_ms
+    )
     return Verdict(
         count=count,
         word=word,
@@ -101,7 +103,6 @@ def judged(runs: Sequence[CaseRun], order: Sequence[str], count: int, **fault: o
     )
 
 
-# ---- a primary in the store ------------------------------------------------------------------------------------------
 # What the faults do to a primary that takes its key in the store of two nodes, as Patroni's does. No agent of the cluster runs it.
 # The store goes on without a lost node as soon as that one is off. So a primary on the other node goes on meanwhile, and one on the lost
 # node is replaced then.

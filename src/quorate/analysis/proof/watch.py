@@ -44,7 +44,9 @@ class ServiceWatch(Observer):
         self.fenced: dict[str, str] = {}  # node -> by whom first
         self.struck: set[str] = set()  # nodes that have self-fenced
         self.astray: dict[str, str] = {}  # node that lost its power when another one was meant -> device
-        self.refused: dict[str, str] = {}  # service that was to start while a lost node might run it -> node that did not do it
+        self.refused: dict[
+            str, str
+        ] = {}  # service that was to start while a lost node might run it -> node that did not do it
         self.unfenced: dict[str, str] = {}  # lost node that could not be fenced -> why
         self.off_ns: dict[str, int] = {}  # lost node -> when the others knew that it is off, since the beginning
         self.owners: dict[str, tuple[str, ...]] = {}
@@ -53,8 +55,6 @@ class ServiceWatch(Observer):
         self.began: int | None = None
         self._open: dict[tuple[str, str], int] = {}  # node, service -> since when
         self._spans: list[Span] = []
-
-    # ---- for who plays ----------------------------------------------------------------------------------------------
 
     def begin(self) -> None:
         """What is away now has been away before. With a second fault the measuring goes on."""
@@ -86,7 +86,9 @@ class ServiceWatch(Observer):
 
     def spans(self) -> tuple[Span, ...]:
         """The spans of services and of nodes without power, in the order in which they ended. Those that still last follow."""
-        lasting = (Span(node=node, service=service, since=self._ms(at)) for (node, service), at in sorted(self._open.items()))
+        lasting = (
+            Span(node=node, service=service, since=self._ms(at)) for (node, service), at in sorted(self._open.items())
+        )
         return (*self._spans, *lasting)
 
     def _ms(self, at: int) -> int:
@@ -98,7 +100,9 @@ class ServiceWatch(Observer):
             return
         since = self._open.pop((node, service), None)
         if since is not None and self.began is not None:
-            self._spans.append(Span(node=node, service=service, since=self._ms(since), until=self._ms(self._cluster.world.now)))
+            self._spans.append(
+                Span(node=node, service=service, since=self._ms(since), until=self._ms(self._cluster.world.now))
+            )
 
     def boots(self, node: str) -> None:
         """Takes note that a node has power again."""
@@ -121,8 +125,6 @@ class ServiceWatch(Observer):
         """Takes note that a service runs on a node, but serves nobody."""
         self._set(service, node, False)
 
-    # ---- what happens -----------------------------------------------------------------------------------------------
-
     def begins(self, node: str, effect: fx.RunAgent) -> None:
         name = plain(effect.resource)
         if name in self._services and self._ends(name, effect.operation):
@@ -130,9 +132,17 @@ class ServiceWatch(Observer):
 
     def ended(self, node: str, effect: fx.RunAgent, rc: int) -> None:
         name = plain(effect.resource)
-        if name in self._services and rc == 0 and effect.operation in ("start", "promote", "demote", "migrate_from", "stop"):
+        if (
+            name in self._services
+            and rc == 0
+            and effect.operation in ("start", "promote", "demote", "migrate_from", "stop")
+        ):
             life = self._cluster.places[node].machine.services.get(effect.resource)
-            self._set(name, node, life is not None and (life.is_promoted or self._services[name].manner is not Manner.PROMOTED))
+            self._set(
+                name,
+                node,
+                life is not None and (life.is_promoted or self._services[name].manner is not Manner.PROMOTED),
+            )
 
     def _ends(self, name: str, operation: str) -> bool:
         return operation == "stop" or (operation == "demote" and self._services[name].manner is Manner.PROMOTED)
@@ -158,7 +168,9 @@ class ServiceWatch(Observer):
         name = plain(resource)
         lives = {other: each.machine.services for other, each in self._cluster.places.items()}
         promoted = [
-            other for other in lives if any(plain(one) == name and life.is_promoted for one, life in lives[other].items())
+            other
+            for other in lives
+            if any(plain(one) == name and life.is_promoted for one, life in lives[other].items())
         ]
         if name in self._services and len(promoted) > self._services[name].promoted_max:
             self.count(name, promoted)
@@ -202,8 +214,6 @@ class ServiceWatch(Observer):
         self.was_dark = self.was_dark or not any(each.machine.is_on for each in self._cluster.nodes.values())
         self._look_all()
 
-    # ---- counting ---------------------------------------------------------------------------------------------------
-
     def _set(self, name: str, node: str, serves: bool) -> None:
         (self._serving[name].add if serves else self._serving[name].discard)(node)
         self._mark(node, name, serves)
@@ -226,14 +236,15 @@ class ServiceWatch(Observer):
             self._away_since[name] = now
 
 
-# ---- guests ----------------------------------------------------------------------------------------------------------
 # The machine of a guest runs as long as the service that provides it.
 
 
 class Guests(Observer):
     """Switches the machines of guests on and off with their services. Those of bundles do that themselves."""
 
-    def __init__(self, cluster: SimulatedCluster, watch: ServiceWatch, names: Mapping[str, str], inside: Mapping[str, str]) -> None:
+    def __init__(
+        self, cluster: SimulatedCluster, watch: ServiceWatch, names: Mapping[str, str], inside: Mapping[str, str]
+    ) -> None:
         """Takes the `names` of the guests, by the services that provide them, and `inside` as `containers` has it."""
         self._cluster = cluster
         self._watch = watch

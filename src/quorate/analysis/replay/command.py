@@ -29,20 +29,29 @@ from .player import CheckpointError, Player, ReplayedEvent
 from .sources import Film, FoundRecordings, find
 from .terminal import clock, say
 
-# ---- what a node knew ------------------------------------------------------------------------------------------------
 # What a node that is played knew at a moment, what it could do, and why: in words.
 
 
 SAID_NS = 10 * SECOND  # so far back the node's own words are shown
 SAID_MAX = 20
 LOOKING = (
-    "crm_mon", "crm_node", "crm_resource", "cibadmin", "crm_attribute", "crm_failcount", "crm_verify", "corosync-quorumtool",
+    "crm_mon",
+    "crm_node",
+    "crm_resource",
+    "cibadmin",
+    "crm_attribute",
+    "crm_failcount",
+    "crm_verify",
+    "corosync-quorumtool",
     "corosync-cfgtool",
-)  # fmt: skip
+)
 _RIGHTS = {
-    "all": "may do nothing", "keep": "may not keep its services", "fence": "may not fence", "write": "may not change the configuration",
+    "all": "may do nothing",
+    "keep": "may not keep its services",
+    "fence": "may not fence",
+    "write": "may not change the configuration",
     "take-over": "may not take over services",
-}  # fmt: skip
+}
 _REASONS = {
     "no-view": "it is in no group",
     "not-synced": "it has not agreed with the others on a state yet",
@@ -93,7 +102,14 @@ def run_command(player: Player, words: Sequence[str]) -> tuple[int, str]:
     said = io.StringIO()
     wall = player.wall_ns / SECOND
     call = Invocation(
-        name=words[0], args=list(words[1:]), out=said, err=said, user="root", wall=lambda: wall, wire=PlayedWire(player), asks_agents=False
+        name=words[0],
+        args=list(words[1:]),
+        out=said,
+        err=said,
+        user="root",
+        wall=lambda: wall,
+        wire=PlayedWire(player),
+        asks_agents=False,
     )
     return cli.execute(call), said.getvalue()
 
@@ -111,7 +127,10 @@ def _knowledge_lines(player: Player, steps: Sequence[ReplayedEvent]) -> Iterator
     yield from overview.describe(reply).splitlines()
     yield from ("", *_may_not(player.manager.situation))
     yield from _fencing(reply.fences)
-    yield from ("", *run_command(player, ("crm_mon", "-1", "-r", "--include=none,resources"))[1].strip("\n").splitlines())
+    yield from (
+        "",
+        *run_command(player, ("crm_mon", "-1", "-r", "--include=none,resources"))[1].strip("\n").splitlines(),
+    )
     said = list(_said(player, steps))
     if said:
         yield from ("", "What it said in the last seconds:", *said[-SAID_MAX:])
@@ -120,7 +139,11 @@ def _knowledge_lines(player: Player, steps: Sequence[ReplayedEvent]) -> Iterator
 def _may_not(situation: Situation) -> Iterator[str]:
     for right, reason in situation.rights.why:
         kind, _, names = reason.partition(":")
-        why = f"{_ABOUT[kind]} {names.replace(',', ', ')}" if kind in _ABOUT else _REASONS.get(reason, f"the arbiter objects: {reason}")
+        why = (
+            f"{_ABOUT[kind]} {names.replace(',', ', ')}"
+            if kind in _ABOUT
+            else _REASONS.get(reason, f"the arbiter objects: {reason}")
+        )
         yield f"It {_RIGHTS.get(right, right)}: {why}"
 
 
@@ -135,9 +158,6 @@ def _said(player: Player, steps: Sequence[ReplayedEvent]) -> Iterator[str]:
         for effect in step.effects:
             if isinstance(effect, fx.Report) and effect.severity != "debug" and step.wall_ns > player.wall_ns - SAID_NS:
                 yield f"  {clock(step.wall_ns)} {effect.severity}: {sentence(effect.code, effect.fields)}"
-
-
-# ---- the command -----------------------------------------------------------------------------------------------------
 
 
 STATE_DEFAULT = "/var/lib/quorate"
@@ -158,7 +178,9 @@ def lines(path: Path, at: str | None, only: str | None, command: str | None) -> 
     """The whole output. Raises CommandFailed."""
     found = find(path)
     if only is not None and only not in found.films:
-        raise CommandFailed(Exit.NOSUCH, f"there is no recording of {only}; there are: {', '.join(sorted(found.films))}")
+        raise CommandFailed(
+            Exit.NOSUCH, f"there is no recording of {only}; there are: {', '.join(sorted(found.films))}"
+        )
     yield from (f"Left out: {problem}" for problem in found.problems)
     reference, at_ns = _moment(found, at, only)
     begins = min(films[0].opening.wall_ns for films in found.films.values())
@@ -184,11 +206,17 @@ def _moment(found: FoundRecordings, at: str | None, only: str | None) -> tuple[s
     if at is None:
         return latest, last[latest]
     at_ns = terminal.moment(at, last[latest])
-    having = (node for node in last if only in (None, node) and found.films[node][0].opening.wall_ns <= at_ns <= last[node] + SECOND)
+    having = (
+        node
+        for node in last
+        if only in (None, node) and found.films[node][0].opening.wall_ns <= at_ns <= last[node] + SECOND
+    )
     return next(having, latest), at_ns
 
 
-def _films(found: FoundRecordings, reference: str, at_ns: int, only: str | None) -> Iterator[tuple[str, Film | None, int]]:
+def _films(
+    found: FoundRecordings, reference: str, at_ns: int, only: str | None
+) -> Iterator[tuple[str, Film | None, int]]:
     """The file of each node that covers a moment, and that moment by the node's own clock."""
     first = sources.covering(found.films[reference], at_ns)
     known = sources.messages(first) if first is not None else {}
@@ -242,7 +270,9 @@ def exactness(player: Player) -> str:
 
 @click.command(context_settings={"help_option_names": ["-h", "--help"]})
 @click.argument("recording", required=False)
-@click.option("--at", help="The moment: 03:12:07, or '2026-11-21 03:12:07' (default: the end of the recording).", metavar="TIME")
+@click.option(
+    "--at", help="The moment: 03:12:07, or '2026-11-21 03:12:07' (default: the end of the recording).", metavar="TIME"
+)
 @click.option("-N", "--node", help="Show only this node.")
 @click.option("-c", "--command", help="Show what this command would have said on each node, such as 'crm_mon -1'.")
 def replay(recording: str | None, at: str | None, node: str | None, command: str | None) -> None:

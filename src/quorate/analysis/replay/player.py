@@ -71,7 +71,9 @@ class Player:
             self.problem = f"{self.film.name} can be read up to here only: {error}"
         except Exception as error:  # the state of another release, or of a stranger
             why = f"{type(error).__name__}: {str(error)[:200]}"
-            self.problem = f"this release cannot play {self.film.name} from here on ({why}): use the one that has recorded it"
+            self.problem = (
+                f"this release cannot play {self.film.name} from here on ({why}): use the one that has recorded it"
+            )
 
     def _moments(self) -> Iterator[moments.RecordedEvent]:
         _, frames = opened(self.film.data)

@@ -99,7 +99,6 @@ def _in_archive(path: Path, found: FoundRecordings) -> None:
                 found.add("/".join(parts[-3:]), data)
 
 
-# ---- the same moment -------------------------------------------------------------------------------------------------
 # Brings the recordings of several nodes to the same moment, though their clocks differ.
 # The nodes hear the cluster's messages in one order, and each message at about the same time. So a message that two nodes have recorded
 # says how far their clocks are apart. Where there is none, the clocks are believed.

@@ -31,7 +31,6 @@ def say(lines: Iterable[str]) -> None:
         os._exit(141)
 
 
-# ---- moments ---------------------------------------------------------------------------------------------------------
 # Moments of a recording as people read and write them, in local time.
 
 

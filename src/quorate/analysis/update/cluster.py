@@ -27,7 +27,9 @@ class UpdatedCluster:
     def __init__(self) -> None:
         self.environ = dict(from_process("quorate", sys.argv[1:]).environ)
         if self.environ.get("CIB_file") or self.environ.get("CIB_shadow"):
-            raise CommandFailed(Exit.UNIMPLEMENT_FEATURE, "An update needs the running cluster: unset CIB_file and CIB_shadow")
+            raise CommandFailed(
+                Exit.UNIMPLEMENT_FEATURE, "An update needs the running cluster: unset CIB_file and CIB_shadow"
+            )
         self.environ["QUORATE_RUN"] = run_dir(self.environ)
         self._connection = Connection(self.environ["QUORATE_RUN"], client="quorate update")
 
@@ -38,10 +40,14 @@ class UpdatedCluster:
         try:
             return read_settings(config_path(None))
         except SettingsError as error:
-            raise CommandFailed(Exit.CONFIG, f"{error.mistakes[0]}; type this command on a member of the cluster") from None
+            raise CommandFailed(
+                Exit.CONFIG, f"{error.mistakes[0]}; type this command on a member of the cluster"
+            ) from None
 
     def status(self, *, cib: bool = False) -> protocol.StatusReply:
-        return self._connection.ask(protocol.StatusQuery(serial=self._connection.next_serial(), cib=cib), protocol.StatusReply)
+        return self._connection.ask(
+            protocol.StatusQuery(serial=self._connection.next_serial(), cib=cib), protocol.StatusReply
+        )
 
     def whole(self) -> tuple[protocol.StatusReply, Cib]:
         status = self.status(cib=True)
@@ -53,7 +59,9 @@ class UpdatedCluster:
     def updates(self) -> Updates:
         status = self.status()
         if not status.configuration_synced:
-            raise CommandFailed(Exit.DISCONNECT, f"{status.node} is not in the cluster at the moment; ask on another node")
+            raise CommandFailed(
+                Exit.DISCONNECT, f"{status.node} is not in the cluster at the moment; ask on another node"
+            )
         if status.updates is None:
             told = "This node shows no updates: it runs another release (`quorate reload` changes to this one), or access lists hide them"
             raise CommandFailed(Exit.UNIMPLEMENT_FEATURE, told)
@@ -61,19 +69,30 @@ class UpdatedCluster:
 
     def words(self) -> dict[str, OrderResult]:
         asked = protocol.AttributeQuery(serial=self._connection.next_serial(), name=WORD, node="")
-        told = {each.node: read_word(each.value) for each in self._connection.ask(asked, protocol.AttributeReply).values}
+        told = {
+            each.node: read_word(each.value) for each in self._connection.ask(asked, protocol.AttributeReply).values
+        }
         return {node: word for node, word in told.items() if word is not None}
 
     def wish(
-        self, verb: Literal["plan", "begin", "resume", "abandon"], run: str = "", turns: tuple[Turn, ...] = (),
+        self,
+        verb: Literal["plan", "begin", "resume", "abandon"],
+        run: str = "",
+        turns: tuple[Turn, ...] = (),
         options: Options | None = None,
     ) -> None:
         for left in reversed(range(TRIES)):
             key = STEP + request_id()
             asked = protocol.UpdateChange(
-                serial=self._connection.next_serial(), request=key, verb=verb, run=run, turns=turns, options=options or Options(),
-                by=os.environ.get("SUDO_USER", "")[:64], client="quorate update",
-            )  # fmt: skip
+                serial=self._connection.next_serial(),
+                request=key,
+                verb=verb,
+                run=run,
+                turns=turns,
+                options=options or Options(),
+                by=os.environ.get("SUDO_USER", "")[:64],
+                client="quorate update",
+            )
             reply = self._connection.change(asked, key)
             if reply.rc == 0:
                 return

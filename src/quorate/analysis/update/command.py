@@ -54,7 +54,9 @@ def _window(context: click.Context, option: click.Parameter, text: str | None) -
         raise click.BadParameter("give two times of the day, such as 02:00-05:00")
     start, end = int(found[1]) * 60 + int(found[2]), (int(found[3]) * 60 + int(found[4])) % (24 * 60)
     if (end - start) % (24 * 60) < WINDOW_MINUTES_MIN:
-        raise click.BadParameter(f"the window is too short for a node; give at least {WINDOW_MINUTES_MIN} minutes, and less than a day")
+        raise click.BadParameter(
+            f"the window is too short for a node; give at least {WINDOW_MINUTES_MIN} minutes, and less than a day"
+        )
     return start, end
 
 
@@ -67,7 +69,9 @@ def _words(context: click.Context, option: click.Parameter, text: str | None) ->
     except ValueError as error:
         raise click.BadParameter(str(error).lower()) from None
     if not words or not words[0].startswith("/") or not text.isprintable():
-        raise click.BadParameter("give the whole path of a program that every node has, such as /usr/local/sbin/check-web")
+        raise click.BadParameter(
+            "give the whole path of a program that every node has, such as /usr/local/sbin/check-web"
+        )
     return words
 
 
@@ -90,37 +94,77 @@ def _echo(lines: Iterable[str]) -> None:
 
 
 @click.group(
-    context_settings=_HELP, invoke_without_command=True,
+    context_settings=_HELP,
+    invoke_without_command=True,
     epilog="Exit codes: 0 it is done, held or planned; 1 nothing was done; 2 it has stopped; 3 it still runs.",
 )
 @click.option("--plan", "only_plans", is_flag=True, help="Only show the plan. Nothing is installed or moved.")
 @click.option(
-    "--reboot", type=click.Choice(["never", "when-needed", "always"]), default=_DEFAULTS.reboot, show_default=True,
+    "--reboot",
+    type=click.Choice(["never", "when-needed", "always"]),
+    default=_DEFAULTS.reboot,
+    show_default=True,
     help="Whether a node reboots after its packages are installed.",
 )
 @click.option("--only", multiple=True, metavar="NODE", help="Update only this node. May be given several times.")
 @click.option("--between", callback=_window, metavar="HH:MM-HH:MM", help="Begin a node only in this time of the day.")
-@click.option("--hold-after", type=click.IntRange(1), metavar="COUNT", help="After so many nodes, wait for `quorate update resume`.")
-@click.option("--program", callback=_words, metavar="PROGRAM", help="Run this on each node in place of the package manager.")
-@click.option("--check", callback=_words, metavar="PROGRAM", help="Run this on each node when it has its services. It must end with 0.")
 @click.option(
-    "--timeout", "timeout_s", type=click.IntRange(10, 86_400), default=_DEFAULTS.timeout_s, show_default=True, metavar="SECONDS",
+    "--hold-after",
+    type=click.IntRange(1),
+    metavar="COUNT",
+    help="After so many nodes, wait for `quorate update resume`.",
+)
+@click.option(
+    "--program", callback=_words, metavar="PROGRAM", help="Run this on each node in place of the package manager."
+)
+@click.option(
+    "--check",
+    callback=_words,
+    metavar="PROGRAM",
+    help="Run this on each node when it has its services. It must end with 0.",
+)
+@click.option(
+    "--timeout",
+    "timeout_s",
+    type=click.IntRange(10, 86_400),
+    default=_DEFAULTS.timeout_s,
+    show_default=True,
+    metavar="SECONDS",
     help="How long a step may take. To install and to reboot is one step.",
 )
 @click.option(
-    "--watch", "watch_s", type=click.IntRange(0, 86_400), default=_DEFAULTS.watch_s, show_default=True, metavar="SECONDS",
+    "--watch",
+    "watch_s",
+    type=click.IntRange(0, 86_400),
+    default=_DEFAULTS.watch_s,
+    show_default=True,
+    metavar="SECONDS",
     help="How long services must run on a patched node before the next one follows.",
 )
-@click.option("--may-stop", multiple=True, metavar="SERVICE", help="This service may be down while its only node is out.")
+@click.option(
+    "--may-stop", multiple=True, metavar="SERVICE", help="This service may be down while its only node is out."
+)
 @click.option("--without-drill", is_flag=True, help="Do not compare the nodes as `quorate drill --check` does.")
 @click.option("--no-wait", is_flag=True, help="Return when the run has begun.")
 @click.option("-v", "--verbose", is_flag=True, help="List all packages in the plan.")
 @click.option("-y", "--yes", is_flag=True, help="Do not ask.")
 @click.pass_context
 def update(
-    context: click.Context, only_plans: bool, reboot: Reboot, only: tuple[str, ...], between: tuple[int, int] | None,
-    hold_after: int | None, program: tuple[str, ...], check: tuple[str, ...], timeout_s: int, watch_s: int, may_stop: tuple[str, ...],
-    without_drill: bool, no_wait: bool, verbose: bool, yes: bool,
+    context: click.Context,
+    only_plans: bool,
+    reboot: Reboot,
+    only: tuple[str, ...],
+    between: tuple[int, int] | None,
+    hold_after: int | None,
+    program: tuple[str, ...],
+    check: tuple[str, ...],
+    timeout_s: int,
+    watch_s: int,
+    may_stop: tuple[str, ...],
+    without_drill: bool,
+    no_wait: bool,
+    verbose: bool,
+    yes: bool,
 ) -> int:
     """Install updates and reboot, one node after the other.
 
@@ -128,16 +172,22 @@ def update(
     first doubt. It goes on when this command ends, or a node fails."""
     if context.invoked_subcommand is not None:
         if any(context.get_parameter_source(name) is click.core.ParameterSource.COMMANDLINE for name in context.params):
-            raise click.UsageError(f"options of a new update do not go with `{context.invoked_subcommand}`: a run keeps those that it has")
+            raise click.UsageError(
+                f"options of a new update do not go with `{context.invoked_subcommand}`: a run keeps those that it has"
+            )
         return 0
     options = Options(
-        reboot=reboot, program=program, check=check, between=between, hold_after=hold_after or 0, timeout_s=timeout_s, watch_s=watch_s,
-        may_stop=may_stop, is_drilled=not without_drill,
-    )  # fmt: skip
+        reboot=reboot,
+        program=program,
+        check=check,
+        between=between,
+        hold_after=hold_after or 0,
+        timeout_s=timeout_s,
+        watch_s=watch_s,
+        may_stop=may_stop,
+        is_drilled=not without_drill,
+    )
     return _updated(options, only, only_plans=only_plans, waits=not no_wait, is_verbose=verbose, yes=yes)
-
-
-# ---- the plan ---------------------------------------------------------------------------------------------------------
 
 
 def _as_interrupt(number: int, frame: object) -> None:
@@ -146,13 +196,22 @@ def _as_interrupt(number: int, frame: object) -> None:
 
 @_with_cluster
 def _updated(
-    cluster: UpdatedCluster, options: Options, only: tuple[str, ...], *, only_plans: bool, waits: bool, is_verbose: bool, yes: bool
+    cluster: UpdatedCluster,
+    options: Options,
+    only: tuple[str, ...],
+    *,
+    only_plans: bool,
+    waits: bool,
+    is_verbose: bool,
+    yes: bool,
 ) -> int:
     cluster.settings()
     cluster.updates()
     status, cib = cluster.whole()
     known = [*(node.name for node in status.nodes), *remote_nodes(cib)]
-    turns = tuple(Turn(node=as_known(name, known)) for name in [name for each in only for name in each.split(",")] or known)
+    turns = tuple(
+        Turn(node=as_known(name, known)) for name in [name for each in only for name in each.split(",")] or known
+    )
     run = secrets.token_hex(6)
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, _as_interrupt)
@@ -189,7 +248,9 @@ def _drop(cluster: UpdatedCluster, run: str) -> None:
         if (present := cluster.updates().run) is not None and present.id == run:
             cluster.wish("abandon", run)
     except CommandFailed as failure:
-        click.echo(f"quorate: the plan is left in the cluster ({failure.message}); `quorate update abandon` drops it", err=True)
+        click.echo(
+            f"quorate: the plan is left in the cluster ({failure.message}); `quorate update abandon` drops it", err=True
+        )
 
 
 def _shown_plan(cluster: UpdatedCluster, id: str, is_verbose: bool) -> UpdatePlan | None:
@@ -201,8 +262,14 @@ def _shown_plan(cluster: UpdatedCluster, id: str, is_verbose: bool) -> UpdatePla
     while (run := cluster.updates().run) is not None and run.id == id and run.step is UpdateStep.SURVEYING:
         time.sleep(LOOK_SECONDS)
     if run is None or run.id != id or run.step is not UpdateStep.PLANNED:
-        return _refused([in_words(cause_of(run)) if run is not None and run.id == id else "somebody has abandoned this update"])
-    surveys = {node: word.survey for node, word in cluster.words().items() if word.survey is not None and word.key.startswith(id)}
+        return _refused(
+            [in_words(cause_of(run)) if run is not None and run.id == id else "somebody has abandoned this update"]
+        )
+    surveys = {
+        node: word.survey
+        for node, word in cluster.words().items()
+        if word.survey is not None and word.key.startswith(id)
+    }
     if silent := [turn.node for turn in run.turns if turn.node not in surveys]:
         return _refused([f"{' and '.join(silent)} has left the cluster meanwhile; begin again"])
     status, cib = cluster.whole()
@@ -235,11 +302,10 @@ def _refused(reasons: Iterable[str]) -> UpdatePlan | None:
     return None
 
 
-# ---- the run ----------------------------------------------------------------------------------------------------------
-
-
 def _left_running() -> int:
-    click.echo("The update goes on in the cluster. `quorate update status` shows it, and `quorate update abandon` ends it")
+    click.echo(
+        "The update goes on in the cluster. `quorate update status` shows it, and `quorate update abandon` ends it"
+    )
     return RUNS
 
 
@@ -255,9 +321,14 @@ def _followed(cluster: UpdatedCluster, id: str) -> int:
             except CommandFailed as failure:
                 if failure.code not in (Exit.DISCONNECT, Exit.TIMEOUT):
                     raise
-                run, line = None, "This node is out of the cluster. The others go on; there `quorate update status` shows the run"
+                run, line = (
+                    None,
+                    "This node is out of the cluster. The others go on; there `quorate update status` shows the run",
+                )
             else:
-                run = next((each for each in (updates.run, *updates.earlier) if each is not None and each.id == id), None)
+                run = next(
+                    (each for each in (updates.run, *updates.earlier) if each is not None and each.id == id), None
+                )
                 if run is None:
                     raise CommandFailed(Exit.NOSUCH, "Somebody has abandoned the update")
                 line = in_words(standing(run))
@@ -274,7 +345,9 @@ def _followed(cluster: UpdatedCluster, id: str) -> int:
 
 
 def _code_of(run: UpdateRun) -> int:
-    return {UpdateStep.DONE: 0, UpdateStep.HELD: 0, UpdateStep.STOPPED: STOPPED, UpdateStep.ABANDONED: STOPPED}.get(run.step, RUNS)
+    return {UpdateStep.DONE: 0, UpdateStep.HELD: 0, UpdateStep.STOPPED: STOPPED, UpdateStep.ABANDONED: STOPPED}.get(
+        run.step, RUNS
+    )
 
 
 @update.command(context_settings=_HELP)
@@ -295,7 +368,11 @@ def status(cluster: UpdatedCluster, waits: bool, is_json: bool) -> int:
         return _followed(cluster, updates.run.id)
     else:
         _echo([f"{updates.rebooting.node} reboots, as its system has asked"] if updates.rebooting is not None else [])
-        _echo(text.of_run(run) if run is not None else ["No update has run yet; `quorate update --plan` shows what one would do"])
+        _echo(
+            text.of_run(run)
+            if run is not None
+            else ["No update has run yet; `quorate update --plan` shows what one would do"]
+        )
     return 0 if updates.run is None else _code_of(updates.run)
 
 
@@ -326,7 +403,11 @@ def abandon(cluster: UpdatedCluster) -> int:
         return RUNS
     click.echo("The update is abandoned")
     last = next(reversed(updates.earlier), None)
-    _echo(text.of_turns(last) if last is not None and last.step is UpdateStep.ABANDONED and time.time() - last.step_at < 60 else ())
+    _echo(
+        text.of_turns(last)
+        if last is not None and last.step is UpdateStep.ABANDONED and time.time() - last.step_at < 60
+        else ()
+    )
     return 0
 
 
@@ -348,9 +429,13 @@ def look(cluster: UpdatedCluster, what: str, node: str) -> int:
     settings = cluster.settings() if is_member else None  # a remote node has no quorate.toml, and no courier
     if what == "clear":
         silent = tuple(faulty_arbiters(settings)) if settings is not None else ()
-        catches_up = run is not None and any(turn.ended_at for turn in run.turns)  # a replica on the node before this one may
+        catches_up = run is not None and any(
+            turn.ended_at for turn in run.turns
+        )  # a replica on the node before this one may
         end = clock.now() + (options.timeout_s // 2 * SECOND if catches_up else 0)
-        while problem := in_words(against_leaving(cib, told, settings, node, int(time.time()), options.may_stop, silent)):
+        while problem := in_words(
+            against_leaving(cib, told, settings, node, int(time.time()), options.may_stop, silent)
+        ):
             if clock.now() >= end:
                 break
             time.sleep(CATCH_UP_SECONDS)

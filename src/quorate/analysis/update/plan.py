@@ -45,7 +45,9 @@ class UpdatePlan(msgspec.Struct, frozen=True, kw_only=True):
         return tuple(turn for turn in self.turns if turn.has_work)
 
 
-def planned(run: UpdateRun, surveys: Mapping[str, Survey], status: StatusReply, cib: Cib, settings: Settings, now: int) -> UpdatePlan:
+def planned(
+    run: UpdateRun, surveys: Mapping[str, Survey], status: StatusReply, cib: Cib, settings: Settings, now: int
+) -> UpdatePlan:
     found = services(cib, now)
     turns = _with_trials(_ordered(run.turns, found, status.dc or ""), found, cib, now)
     working = [turn.node for turn in turns if turn.has_work]
@@ -65,7 +67,9 @@ def _ordered(turns: tuple[Turn, ...], found: tuple[DrilledService, ...], dc: str
     """Put the nodes' turns in order. Those that serve least come first: a bad package is then met where it harms least. Of equals the DC is
     the last."""
     single = [service for service in found if service.is_promotable or not service.is_clone]
-    return tuple(sorted(turns, key=lambda turn: (sum(turn.node in service.active for service in single), turn.node == dc)))
+    return tuple(
+        sorted(turns, key=lambda turn: (sum(turn.node in service.active for service in single), turn.node == dc))
+    )
 
 
 def _with_trials(turns: tuple[Turn, ...], found: tuple[DrilledService, ...], cib: Cib, now: int) -> tuple[Turn, ...]:
@@ -92,11 +96,21 @@ def _can_run(service: DrilledService, node: str, cib: Cib, now: int) -> bool:
 
 
 def _risk(
-    node: str, found: tuple[DrilledService, ...], status: StatusReply, cib: Cib, settings: Settings, now: int, silent: tuple[str, ...]
+    node: str,
+    found: tuple[DrilledService, ...],
+    status: StatusReply,
+    cib: Cib,
+    settings: Settings,
+    now: int,
+    silent: tuple[str, ...],
 ) -> Risk:
     others = [each.name for each in status.nodes if each.name != node]
     is_member = len(others) < len(status.nodes)
-    needed = [other for other in others if is_member and not quorum_without(cib, status, settings, (node, other), now, silent)[0]]
+    needed = [
+        other
+        for other in others
+        if is_member and not quorum_without(cib, status, settings, (node, other), now, silent)[0]
+    ]
     alone = [service.id for service in found if service.active and node in service.nodes and len(service.nodes) == 2]
     return Risk(needed=tuple(needed), alone=tuple(alone))
 

@@ -56,7 +56,11 @@ class _AsPlanned(Doings):
         return SECOND if task is Task.INSTALL else STEP_NS
 
     def result(self, node: str, task: Task, job: UpdateJob) -> TaskResult:
-        return TaskResult(survey=Survey(manager="simulated", count=int(node in self._working))) if task is Task.SURVEY else TaskResult()
+        return (
+            TaskResult(survey=Survey(manager="simulated", count=int(node in self._working)))
+            if task is Task.SURVEY
+            else TaskResult()
+        )
 
 
 def predicted(inputs: Inputs, plan: UpdatePlan, now: int) -> Prediction:
@@ -67,7 +71,9 @@ def predicted(inputs: Inputs, plan: UpdatePlan, now: int) -> Prediction:
         if name not in cluster.guest_names:
             SimulatedUpdater(cluster, place, _AsPlanned(plan))
     cluster.watch.begin()
-    options = Options(reboot="never", watch_s=0, may_stop=plan.run.options.may_stop, timeout_s=plan.run.options.timeout_s)
+    options = Options(
+        reboot="never", watch_s=0, may_stop=plan.run.options.may_stop, timeout_s=plan.run.options.timeout_s
+    )
     if refused := _wish(cluster, "plan", plan.turns, options):
         return Prediction(problem=refused)
     moves: list[Move] = []
@@ -85,7 +91,10 @@ def predicted(inputs: Inputs, plan: UpdatePlan, now: int) -> Prediction:
             before = after
         last = (run.node, run.step)
         if run.step in (UpdateStep.DONE, UpdateStep.STOPPED):
-            return Prediction(moves=tuple(moves), problem="" if run.step is UpdateStep.DONE else f"it stops: {in_words(cause_of(run))}")
+            return Prediction(
+                moves=tuple(moves),
+                problem="" if run.step is UpdateStep.DONE else f"it stops: {in_words(cause_of(run))}",
+            )
     return Prediction(moves=tuple(moves), problem="it does not end")
 
 
@@ -122,20 +131,30 @@ def _placed(cluster: ProvedCluster, inputs: Inputs, now: int) -> bool:
     for number, (kind, xml) in enumerate(changes):
         serial, key = cluster.new_request("placed")
         data = etree.tostring(xml)
-        _asked(cluster, protocol.CibChange(serial=serial, request=key, kind=kind, section="constraints", xml=data, allow_create=True))
+        _asked(
+            cluster,
+            protocol.CibChange(
+                serial=serial, request=key, kind=kind, section="constraints", xml=data, allow_create=True
+            ),
+        )
         if number in (0, len(changes) - 1) and not cluster.rests(FORM_NS + cluster.starts_ns):
             return False
     return True
 
 
-_Places = dict[str, tuple[tuple[str, ...], dict[str, int]]]  # by group or clone: where it serves, and how long each part was away so far
+_Places = dict[
+    str, tuple[tuple[str, ...], dict[str, int]]
+]  # by group or clone: where it serves, and how long each part was away so far
 
 
 def _places(cluster: ProvedCluster) -> _Places:
     found: _Places = {}
     for name, service in cluster.services.items():
         nodes, away = found.get(service.top, ((), {}))
-        found[service.top] = (tuple(sorted({*nodes, *cluster.watch.where(name)})), {**away, name: cluster.watch.away_ns(name)})
+        found[service.top] = (
+            tuple(sorted({*nodes, *cluster.watch.where(name)})),
+            {**away, name: cluster.watch.away_ns(name)},
+        )
     return found
 
 
@@ -154,5 +173,15 @@ def _moves(node: str, step: UpdateStep, before: _Places, after: _Places, allowed
         origin, former = before[top]
         away_ms = max(away[part] - former[part] for part in away) // MILLISECOND
         if origin != target or away_ms:
-            found.append(Move(node=node, step=step, service=top, origin=origin, target=target, away_ms=away_ms, allowed_ms=allowed_ms[top]))
+            found.append(
+                Move(
+                    node=node,
+                    step=step,
+                    service=top,
+                    origin=origin,
+                    target=target,
+                    away_ms=away_ms,
+                    allowed_ms=allowed_ms[top],
+                )
+            )
     return found

@@ -26,7 +26,10 @@ def of_plan(plan: UpdatePlan, prediction: Prediction | None, *, is_verbose: bool
         yield f"{number}. {turn.node}"
         moves = [move for move in prediction.moves if move.node == turn.node]
         lines = [
-            *([_move(move) for move in moves if move.step is UpdateStep.EMPTYING] or (["nothing has to move"] if is_known else [])),
+            *(
+                [_move(move) for move in moves if move.step is UpdateStep.EMPTYING]
+                or (["nothing has to move"] if is_known else [])
+            ),
             *_installs(survey, options, is_verbose),
             _reboot(survey, options),
             *_risk(plan.risks[turn.node]),
@@ -50,19 +53,35 @@ def of_plan(plan: UpdatePlan, prediction: Prediction | None, *, is_verbose: bool
 
 def _move(move: Move) -> str:
     allowed = f" (its time-outs allow {move.allowed_ms / 1000:g} s)" if move.allowed_ms > move.away_ms else ""
-    name, away = move.service, f"away for about {max(move.away_ms, 100) / 1000:.1f} s{allowed}" if move.away_ms else "without an outage"
-    left, came = [each for each in move.origin if each not in move.target], [each for each in move.target if each not in move.origin]
+    name, away = (
+        move.service,
+        f"away for about {max(move.away_ms, 100) / 1000:.1f} s{allowed}" if move.away_ms else "without an outage",
+    )
+    left, came = (
+        [each for each in move.origin if each not in move.target],
+        [each for each in move.target if each not in move.origin],
+    )
     if not move.target:
         return f"{name} stops until the node is back"
     if not move.origin:
         return f"{name} starts again on {listed(came)}"
     if left and came:
         return f"{name} moves from {listed(left)} to {listed(came)}, {away}"
-    return f"{name} stops on {listed(left)}, {away}" if left else f"{name} starts on {listed(came)}" if came else f"{name} restarts, {away}"
+    return (
+        f"{name} stops on {listed(left)}, {away}"
+        if left
+        else f"{name} starts on {listed(came)}"
+        if came
+        else f"{name} restarts, {away}"
+    )
 
 
 def _trial(move: Move, turn: Turn) -> str:
-    return ", to show that it runs with the new packages" if move.service in turn.trials and turn.node in move.target else ""
+    return (
+        ", to show that it runs with the new packages"
+        if move.service in turn.trials and turn.node in move.target
+        else ""
+    )
 
 
 def _installs(survey: Survey, options: Options, is_verbose: bool) -> Iterator[str]:
@@ -119,7 +138,9 @@ def of_turns(run: UpdateRun) -> Iterator[str]:
 
 
 def _turn(run: UpdateRun, turn: Turn) -> str:
-    work = "its program" if run.options.program else f"{turn.packages} {'package' if turn.packages == 1 else 'packages'}"
+    work = (
+        "its program" if run.options.program else f"{turn.packages} {'package' if turn.packages == 1 else 'packages'}"
+    )
     if turn.is_done and turn.ended_at:
         return f"done in {turn.ended_at - turn.began_at} s: {work}{', rebooted' if turn.has_rebooted else ''}"
     if turn.node == run.node and run.step not in (
@@ -144,12 +165,23 @@ def as_values(run: UpdateRun | None, earlier: Sequence[UpdateRun]) -> dict[str, 
 def _values(run: UpdateRun) -> dict[str, object]:
     nodes = [
         {
-            "node": turn.node, "packages": turn.packages, "done": turn.is_done, "suspect": turn.is_suspect, "rebooted": turn.has_rebooted,
+            "node": turn.node,
+            "packages": turn.packages,
+            "done": turn.is_done,
+            "suspect": turn.is_suspect,
+            "rebooted": turn.has_rebooted,
             "notes": turn.notes,
         }
         for turn in run.turns
-    ]  # fmt: skip
+    ]
     return {
-        "id": run.id, "by": run.by, "began_at": run.began_at, "step": run.step.value, "step_at": run.step_at, "node": run.node,
-        "emptied": run.emptied, "text": in_words(standing(run)), "nodes": nodes,
-    }  # fmt: skip
+        "id": run.id,
+        "by": run.by,
+        "began_at": run.began_at,
+        "step": run.step.value,
+        "step_at": run.step_at,
+        "node": run.node,
+        "emptied": run.emptied,
+        "text": in_words(standing(run)),
+        "nodes": nodes,
+    }

@@ -66,7 +66,9 @@ def _other_settings(option: str, value: str, configuration: ManagerConfiguration
     was = {"token_ms": agreed.token_ms, **msgspec.structs.asdict(agreed.quorum)}
     was |= {f"votes.{node.name}": node.votes for node in agreed.nodes}
     told = was.get(option, "")
-    return Variant(option, value, str(told).lower() if isinstance(told, bool) else str(told), configuration.under(following), cib)
+    return Variant(
+        option, value, str(told).lower() if isinstance(told, bool) else str(told), configuration.under(following), cib
+    )
 
 
 def parsed(text: str, cib: Cib) -> Wish:

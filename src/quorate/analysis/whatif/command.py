@@ -126,7 +126,9 @@ def lines(path: Path, text: str, at: str, known: Durations | None = None) -> Ite
     needs = {key: _needs(what, key, known or {}) for key in what.cut_off}
     before = _played(what, needs)
     if different := list(differences(outcome(incident.facts, incident.interruptions), before)):
-        raise CommandFailed(Exit.UNSATISFIED, f"the incident of {day(incident.begins)} cannot be re-enacted: {'; '.join(different)}")
+        raise CommandFailed(
+            Exit.UNSATISFIED, f"the incident of {day(incident.begins)} cannot be re-enacted: {'; '.join(different)}"
+        )
     yield f"The incident of {day(incident.begins)} was played again in the simulator, with the outcome that it had."
     yield ""
     other = msgspec.structs.replace(what, configuration=variant.configuration, cib=variant.cib)

@@ -51,7 +51,9 @@ class _Agents(SimulatedAgents):
         super().__init__(between)
         self._left = {key: list(results) for key, results in script.results.items()}
         known = script.results.items()
-        self._usual = {(resource, operation): results[-1] for (_, resource, operation), results in known if not results[-1].rc}
+        self._usual = {
+            (resource, operation): results[-1] for (_, resource, operation), results in known if not results[-1].rc
+        }
         self._needs = needs
         self.sick: set[tuple[str, str]] = set()  # node, primitive; membership only
 
@@ -106,9 +108,18 @@ class _Witness(Observer):
 
     def _about(self, kind: EntryKind, node: str, effect: fx.RunAgent, took: int = 0, rc: int = 0) -> None:
         interval = effect.interval_ms * MILLISECOND
-        self._tell(kind, node, resource=effect.resource, operation=effect.operation, key=f"{node}/{effect.key}", took=took, rc=rc,
-                   is_device=effect.agent_class == "stonith", interval=interval,
-                   well_at=self._cluster.world.now - took - interval if interval else 0)  # fmt: skip
+        self._tell(
+            kind,
+            node,
+            resource=effect.resource,
+            operation=effect.operation,
+            key=f"{node}/{effect.key}",
+            took=took,
+            rc=rc,
+            is_device=effect.agent_class == "stonith",
+            interval=interval,
+            well_at=self._cluster.world.now - took - interval if interval else 0,
+        )
 
     def ended(self, node: str, effect: fx.RunAgent, rc: int) -> None:
         took = self._cluster.world.now - self._begun.pop((node, effect.key), self._cluster.world.now)
@@ -146,7 +157,10 @@ class _RecordedCluster(SimulatedCluster):
 def play(script: Script, needs: Needs, seed: int = 1) -> tuple[Fact, ...]:
     """All that happens from the beginning of the incident on. Raises CannotPlay when the cluster does not come to its beginning."""
     world = World(seed)
-    nodes = [msgspec.structs.replace(script.configuration, node=name, file=None, passed=None) for name, _, _ in script.configuration.nodes]
+    nodes = [
+        msgspec.structs.replace(script.configuration, node=name, file=None, passed=None)
+        for name, _, _ in script.configuration.nodes
+    ]
     cluster = _RecordedCluster(world, nodes, _bare(script.cib))
     cluster.fencing = {target: list(results) for target, results in script.fencing.items()}
     cluster.agents = agents = _Agents(cluster.between, script, {})
@@ -194,7 +208,11 @@ def _bare(cib: Cib) -> bytes:
 def _played_by(primitive: etree._Element) -> str:
     """The agent of `simulation/services` that can do as much."""
     holders = (primitive, *primitive.iterancestors("group", "clone", "master"))
-    given = {pair.get("name"): pair.get("value") or "" for holder in holders for pair in holder.iterfind("meta_attributes/nvpair")}
+    given = {
+        pair.get("name"): pair.get("value") or ""
+        for holder in holders
+        for pair in holder.iterfind("meta_attributes/nvpair")
+    }
     if holders[-1].tag == "master" or is_true(given.get("promotable")):
         return "Database"
     return "Guest" if is_true(given.get("allow-migrate")) else "Service"
@@ -204,10 +222,15 @@ def _form(cluster: SimulatedCluster, script: Script) -> None:
     """The services run already when the nodes boot: the cluster finds them where they were."""
     for node in cluster.nodes.values():
         node.unplugged = node.name not in script.online
-    agents = {primitive.get("id"): _played_by(primitive) for primitive in script.cib.configuration.iterfind("resources//primitive")}
+    agents = {
+        primitive.get("id"): _played_by(primitive)
+        for primitive in script.cib.configuration.iterfind("resources//primitive")
+    }
     for each in script.running:
         if each.node in script.online:
-            life = RunningService(since=0, agent=agents.get(plain(each.instance), ""), parameters={}, is_promoted=each.is_promoted)
+            life = RunningService(
+                since=0, agent=agents.get(plain(each.instance), ""), parameters={}, is_promoted=each.is_promoted
+            )
             cluster.nodes[each.node].machine.services[each.instance] = life
     for node in cluster.nodes.values():
         node.boot()
@@ -217,7 +240,9 @@ def _form(cluster: SimulatedCluster, script: Script) -> None:
         cluster.world.run_until(cluster.world.now + STEP_NS)
     for each in script.running:
         if each.node in script.online and each.instance not in cluster.nodes[each.node].machine.services:
-            raise CannotPlay(f"before it begins, {each.instance} does not run on {each.node} in the simulator, as it did")
+            raise CannotPlay(
+                f"before it begins, {each.instance} does not run on {each.node} in the simulator, as it did"
+            )
     for node in cluster.nodes.values():
         node.unplugged = True  # who is switched off comes back when the recording says so
 
@@ -248,17 +273,31 @@ def _do(cluster: SimulatedCluster, agents: _Agents, deed: Deed) -> None:
 
 def _change(cluster: SimulatedCluster, change: entries.Change | entries.AttributeUpdate) -> None:
     """Makes a recorded change again, through any node that can take it."""
-    name = next((node.name for node in cluster.nodes.values() if node.manager is not None and node.manager.situation.synced), None)
+    name = next(
+        (node.name for node in cluster.nodes.values() if node.manager is not None and node.manager.situation.synced),
+        None,
+    )
     if name is None:
         return
     serial, request = cluster.new_request("again")
     if isinstance(change, entries.AttributeUpdate):
-        cluster.ask(name, protocol.AttributeSet(serial=serial, request=request, name=change.name, value=change.value, node=change.node))
+        cluster.ask(
+            name,
+            protocol.AttributeSet(
+                serial=serial, request=request, name=change.name, value=change.value, node=change.node
+            ),
+        )
         return
     cluster.ask(
         name,
         protocol.CibChange(
-            serial=serial, request=request, kind=change.kind, section=change.section, xpath=change.xpath, xml=change.xml,
-            allow_create=change.allow_create, command=change.command,
+            serial=serial,
+            request=request,
+            kind=change.kind,
+            section=change.section,
+            xpath=change.xpath,
+            xml=change.xml,
+            allow_create=change.allow_create,
+            command=change.command,
         ),
-    )  # fmt: skip
+    )

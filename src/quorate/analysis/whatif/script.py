@@ -110,7 +110,7 @@ def _deeds(incident: Incident) -> Iterator[Deed]:
         match fact.kind:
             case EntryKind.FENCING:
                 fenced.add(fact.node)
-            case (EntryKind.LOST | EntryKind.BACK) if fact.node in ran_on:
+            case EntryKind.LOST | EntryKind.BACK if fact.node in ran_on:
                 continue
             case EntryKind.LOST if fact.node not in fenced:
                 yield Deed(after=max(0, (fact.well_at or fact.at) - incident.begins), what=What.LOST, node=fact.node)
@@ -118,7 +118,7 @@ def _deeds(incident: Incident) -> Iterator[Deed]:
                 yield Deed(after=after, what=What.BACK, node=fact.node)
             case EntryKind.LEAVES:
                 yield Deed(after=after, what=What.STOPPED, node=fact.node)
-            case (EntryKind.COMMAND | EntryKind.ATTRIBUTE) if fact.change is not None:
+            case EntryKind.COMMAND | EntryKind.ATTRIBUTE if fact.change is not None:
                 yield Deed(after=after, what=What.CHANGED, change=fact.change)
             case EntryKind.FAILED if fact.operation == "monitor":
                 what = What.DIED if fact.rc == OCF_NOT_RUNNING else What.SICK

@@ -40,13 +40,18 @@ def routes(entry: Entry, cluster: Cluster, manager: Path) -> list[BaseRoute]:
         # Not a redirection: a browser that comes from a mail would not show the new cookie there.
         again = element("meta", http_equiv="refresh", content=f"0; url={address}")
         headers = {"Set-Cookie": await entry.begin_duty(link, incident.id)}
-        return page(request, incident.text.text, again, element("p", element("a", address, href=address)), headers=headers)
+        return page(
+            request, incident.text.text, again, element("p", element("a", address, href=address)), headers=headers
+        )
 
     async def answer(request: Request) -> Response:
         given = answering.HttpRequest(
-            method=request.method, path=request.url.path, query=parse_qs(request.url.query), headers=dict(request.headers),
+            method=request.method,
+            path=request.url.path,
+            query=parse_qs(request.url.query),
+            headers=dict(request.headers),
             body=await request.body(),
-        )  # fmt: skip
+        )
         try:
             response = await answering.respond(manager, given, "console")
         except answering.Unheard as unheard:
@@ -71,7 +76,9 @@ def _incident_of(duty: Duty, incidents: tuple[Incident, ...]) -> Incident | None
 
 
 def _is_of(incident: Incident, at: int) -> bool:
-    return incident.began_at <= at + _CLOCKS_SECONDS and (incident.ended_at is None or incident.ended_at >= at - _CLOCKS_SECONDS)
+    return incident.began_at <= at + _CLOCKS_SECONDS and (
+        incident.ended_at is None or incident.ended_at >= at - _CLOCKS_SECONDS
+    )
 
 
 def _page_of(request: Request, response: answering.Response) -> Response:

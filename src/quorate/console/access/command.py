@@ -62,9 +62,15 @@ def console() -> None:
 
 
 @console.command("open")
-@click.option("--user", default="", help="Open it with the rights of this user. Only root may name another user. Default: you.")
 @click.option(
-    "--scope", type=click.Choice(get_args(Scope)), default="configure", show_default=True, help="Allow no more than this."
+    "--user", default="", help="Open it with the rights of this user. Only root may name another user. Default: you."
+)
+@click.option(
+    "--scope",
+    type=click.Choice(get_args(Scope)),
+    default="configure",
+    show_default=True,
+    help="Allow no more than this.",
 )
 @_told
 def open_(user: str, scope: Scope) -> int:
@@ -80,10 +86,15 @@ def open_(user: str, scope: Scope) -> int:
     sys.stderr.flush()
     click.echo(opened.url)
     if opened.fingerprint:
-        click.echo(f"The SHA-256 fingerprint of the certificate, for the browser's question:\n  {opened.fingerprint}", err=True)
+        click.echo(
+            f"The SHA-256 fingerprint of the certificate, for the browser's question:\n  {opened.fingerprint}", err=True
+        )
     if opened.authority:
         base = opened.url.partition("/enter")[0]
-        click.echo(f"The browser asks no more if it knows the cluster's authority, {base}/authority.pem:\n  {opened.authority}", err=True)
+        click.echo(
+            f"The browser asks no more if it knows the cluster's authority, {base}/authority.pem:\n  {opened.authority}",
+            err=True,
+        )
     return 0
 
 
@@ -95,10 +106,14 @@ def _opened(environ: Mapping[str, str], question: Open) -> Opened:
             return decode_json(answer, Opened)
     except NotRunning as error:
         if "Permission" in str(error):
-            raise CommandFailed(Exit.INSUFFICIENT_PRIV, "Only root and members of haclient may open the console") from None
+            raise CommandFailed(
+                Exit.INSUFFICIENT_PRIV, "Only root and members of haclient may open the console"
+            ) from None
         raise CommandFailed(Exit.DISCONNECT, _why_there_is_none()) from None
     except (OSError, ValueError) as error:
-        raise CommandFailed(Exit.TIMEOUT, f"The console of this node does not answer ({error or type(error).__name__})") from None
+        raise CommandFailed(
+            Exit.TIMEOUT, f"The console of this node does not answer ({error or type(error).__name__})"
+        ) from None
     raise CommandFailed(Exit.DISCONNECT, "The console of this node ended the connection; its log says more")
 
 
@@ -140,30 +155,45 @@ def token() -> None:
 @token.command()
 @click.argument("name")
 @click.option("--user", required=True, help="The program has the rights of this user.")
-@click.option("--scope", type=click.Choice(get_args(Scope)), default="read", show_default=True, help="Allow no more than this.")
-@click.option("--days", type=click.IntRange(1, DAYS_MAX), default=90, show_default=True, help="For how long the token is valid.")
+@click.option(
+    "--scope", type=click.Choice(get_args(Scope)), default="read", show_default=True, help="Allow no more than this."
+)
+@click.option(
+    "--days", type=click.IntRange(1, DAYS_MAX), default=90, show_default=True, help="For how long the token is valid."
+)
 @_told
 def create(name: str, user: str, scope: Scope, days: int) -> int:
     """Create the token NAME and print it. It cannot be shown again.
 
     Programs send it as `Authorization: Bearer TOKEN`. The cluster keeps only a hash."""
     if not TOKEN_NAME.fullmatch(name):
-        raise CommandFailed(Exit.USAGE, f"{name!r} cannot be the name of a token: up to 63 letters, digits, _ and - are allowed")
+        raise CommandFailed(
+            Exit.USAGE, f"{name!r} cannot be the name of a token: up to 63 letters, digits, _ and - are allowed"
+        )
     _check_user(user)
     now = time.time_ns()
     if any(each.name == name and each.ends_at > now // 10**9 for each in _tokens()):
-        raise CommandFailed(Exit.EXISTS, f"There is a token {name} already; revoke it first: quorate token revoke {name}")
+        raise CommandFailed(
+            Exit.EXISTS, f"There is a token {name} already; revoke it first: quorate token revoke {name}"
+        )
     text = random_token(TOKEN_PREFIX)
     made = Token(
-        name=name, user=user, scope=scope, sha256=token_hash(text), created_at=now // 10**9, ends_at=now // 10**9 + days * DAY
-    )  # fmt: skip
+        name=name,
+        user=user,
+        scope=scope,
+        sha256=token_hash(text),
+        created_at=now // 10**9,
+        ends_at=now // 10**9 + days * DAY,
+    )
     try:
         _spread(made.secret(0))
     except CommandFailed as failure:
         if not _is_kept(made):
             raise
         click.echo(failure.message, err=True)  # it is made, and nobody could use it without its text
-    click.echo(f"The token {name}, for {days} day{'s' if days > 1 else ''}. Keep it now: it is not shown again.", err=True)
+    click.echo(
+        f"The token {name}, for {days} day{'s' if days > 1 else ''}. Keep it now: it is not shown again.", err=True
+    )
     sys.stderr.flush()
     click.echo(text)
     return 0
@@ -176,7 +206,9 @@ def list_() -> int:
     now = time.time()
     for each in _tokens():
         end = time.strftime("%Y-%m-%d", time.localtime(each.ends_at))
-        click.echo(f"{each.name:<24} {each.user:<16} {each.scope:<10} {end}{'  (expired)' if each.ends_at <= now else ''}")
+        click.echo(
+            f"{each.name:<24} {each.user:<16} {each.scope:<10} {end}{'  (expired)' if each.ends_at <= now else ''}"
+        )
     return 0
 
 
@@ -187,7 +219,9 @@ def revoke(name: str) -> int:
     """Revoke the token NAME, on all nodes."""
     known = [each.name for each in _tokens()]
     if name not in known:
-        raise CommandFailed(Exit.NOSUCH, f"There is no token {name}" + (f"; there are {', '.join(known)}" if known else ""))
+        raise CommandFailed(
+            Exit.NOSUCH, f"There is no token {name}" + (f"; there are {', '.join(known)}" if known else "")
+        )
     _spread(Secret(resource=TOKENS, parameter=name, value=None, changed_at=0))
     click.echo(f"The token {name} is revoked", err=True)
     return 0

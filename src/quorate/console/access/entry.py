@@ -32,15 +32,20 @@ from ..web.elements import element
 from ..web.guard import FORM_TYPE, Visit, fields, form_of
 from ..web.page import button, page, said
 
-# ---- the visitor's proof ---------------------------------------------------------------------------------------------
-
-
 OPEN = tuple(path.partition("{")[0] for path in CONSOLE.requests if CONSOLE.allows(Role.OTHER, path))  # to everybody
 PROGRAMS = ("/api/", "/metrics")  # what they ask for
 REMEDY = "quorate console open"
 ANSWER_SECONDS = 15.0
 _ON_DUTY = "-duty"
-_STATUSES = {"forged-link": 403, "used-link": 410, "old-link": 410, "busy": 429, "no-groups": 503, "no-socket": 503, "no-keys": 503}
+_STATUSES = {
+    "forged-link": 403,
+    "used-link": 410,
+    "old-link": 410,
+    "busy": 429,
+    "no-groups": 503,
+    "no-socket": 503,
+    "no-keys": 503,
+}
 _REMEDIES = {"unknown-token": "quorate token list"} | dict.fromkeys(
     ("not-signed-in", "session-ended", "used-link", "old-link", "forged-link"), REMEDY
 )
@@ -52,12 +57,12 @@ class Entry:
     """Finds out who a visitor is, and begins and ends sessions. `ask` asks the courier. `node` is a part of the cookie's name: browsers do
     not tell ports of a host apart, and somebody may reach several nodes through tunnels. `is_plain`: without TLS, on loopback."""
 
-    def __init__(self, ask: Callable[[visits.Request], Awaitable[protocol.Answer]], node: str, *, is_plain: bool) -> None:
+    def __init__(
+        self, ask: Callable[[visits.Request], Awaitable[protocol.Answer]], node: str, *, is_plain: bool
+    ) -> None:
         self.ask = ask
         self.cookie = f"quorate-{node}" if is_plain else f"__Host-quorate-{node}"
         self.is_plain = is_plain
-
-    # ---- who asks ---------------------------------------------------------------------------------------------------
 
     async def visit(self, request: Request) -> Visit | None:
         """Who makes this request, as `web.guard.Door` defines it."""
@@ -76,11 +81,19 @@ class Entry:
     async def _visit(self, proof: str) -> Visit:
         found = await self._asked(visits.Judge(proof=proof), Judged)
         visitor = Visitor(
-            user=found.user, scope=found.scope, incident=found.incident, groups=found.groups, is_restricted=found.is_restricted, proof=proof
+            user=found.user,
+            scope=found.scope,
+            incident=found.incident,
+            groups=found.groups,
+            is_restricted=found.is_restricted,
+            proof=proof,
         )
         is_program = proof.startswith(TOKEN)
         return Visit(
-            visitor=visitor, client=found.client, form_token="" if is_program else form_token(proof), is_good=lambda: self._is_good(proof)
+            visitor=visitor,
+            client=found.client,
+            form_token="" if is_program else form_token(proof),
+            is_good=lambda: self._is_good(proof),
         )
 
     async def client(self, request: Request, body: bytes) -> str:
@@ -116,8 +129,6 @@ class Entry:
                 return each
         return proofs[0]
 
-    # ---- links and sessions -----------------------------------------------------------------------------------------
-
     async def look(self, code: str) -> None:
         """Check the code of a link without spending it. Raises Refused for a link that opens nothing."""
         await self._asked(visits.CheckLink(code=code))
@@ -145,8 +156,6 @@ class Entry:
     def _cookie(self, entered: Entered, kind: str = "") -> str:
         secure = "" if self.is_plain else "; Secure"
         return f"{self.cookie}{kind}={entered.cookie}; Path=/; Max-Age={entered.seconds}; HttpOnly; SameSite=Strict{secure}"
-
-    # ---- the courier ------------------------------------------------------------------------------------------------
 
     async def _asked(self, request: visits.Request, kind: type[T] = type(None)) -> T:  # type: ignore[assignment]
         """Ask the courier, and return its answer as a `kind`. Raises Refused."""
@@ -185,9 +194,6 @@ def asking(connection: ManagerConnection) -> Callable[[visits.Request], Awaitabl
     return lambda request: connection.ask(request, ANSWER_SECONDS)
 
 
-# ---- the routes ------------------------------------------------------------------------------------------------------
-
-
 def routes(entry: Entry, authority: Path) -> list[BaseRoute]:
     """The routes to sign in, to sign out and to fetch the authority's certificate. `authority` is the file with it; there may be none."""
 
@@ -198,7 +204,9 @@ def routes(entry: Entry, authority: Path) -> list[BaseRoute]:
         hours = SESSION_SECONDS // 3600
         text = said(request, say("entry.opens", hours=hours))
         title, hidden = said(request, say("entry.open")), element("input", type="hidden", name="code", value=code)
-        return page(request, title, element("p", text), element("form", hidden, button(title), method="post", action="/enter"))
+        return page(
+            request, title, element("p", text), element("form", hidden, button(title), method="post", action="/enter")
+        )
 
     async def enter(request: Request) -> Response:
         code = (await form_of(request)).get("code", "")
@@ -207,7 +215,9 @@ def routes(entry: Entry, authority: Path) -> list[BaseRoute]:
     async def leave(request: Request) -> Response:
         header = {"Set-Cookie": await entry.leave(request)}
         text = said(request, say("entry.open-again"))
-        return page(request, said(request, say("entry.left")), element("p", text, " ", element("code", REMEDY)), headers=header)
+        return page(
+            request, said(request, say("entry.left")), element("p", text, " ", element("code", REMEDY)), headers=header
+        )
 
     async def certificate(request: Request) -> Response:
         if not authority.exists():
@@ -215,6 +225,8 @@ def routes(entry: Entry, authority: Path) -> list[BaseRoute]:
         return PlainTextResponse(authority.read_text(), media_type="application/x-x509-ca-cert")
 
     return [
-        Route("/enter", look), Route("/enter", enter, methods=["POST"]), Route("/leave", leave, methods=["POST"]),
+        Route("/enter", look),
+        Route("/enter", enter, methods=["POST"]),
+        Route("/leave", leave, methods=["POST"]),
         Route("/authority.pem", certificate),
-    ]  # fmt: skip
+    ]

@@ -32,7 +32,6 @@ from ..values import Change, Effects
 from .plan import Setting, add_sections, effects_of
 from .trial import change_of, difference_between
 
-# ---- the file --------------------------------------------------------------------------------------------------------
 # Where staged changes lie while no console runs: a file in the state directory, which was opened with root's rights.
 # A line for each change, and one for each that was dropped. It may hold secrets of the configuration, so that nobody else may read it.
 
@@ -141,9 +140,6 @@ def _read(path: Path) -> dict[str, StagedChange]:
     return found
 
 
-# ---- staged changes --------------------------------------------------------------------------------------------------
-
-
 KEPT_MAX = 32
 BYTES_MAX = 32 * 1024 * 1024  # of all together
 KEPT_S = 86_400
@@ -169,9 +165,13 @@ def staged(setting: Setting, given: bytes) -> StagedChange:
     if not found.patch:
         raise CommandRefused(ExitCode.EXISTS, say("reasons.nothing-new"))
     change = StagedChange(
-        id=secrets.token_hex(8), by=setting.user, created_at=int(setting.now), patch=found.patch, lines=found.lines,
+        id=secrets.token_hex(8),
+        by=setting.user,
+        created_at=int(setting.now),
+        patch=found.patch,
+        lines=found.lines,
         epoch=epoch_of(present),
-    )  # fmt: skip
+    )
     return msgspec.structs.replace(change, shown=effects(change, setting))
 
 
@@ -231,7 +231,9 @@ def wanted(present: Cib, given: bytes) -> Cib:
     configuration = top if top.tag == "configuration" else top.find("configuration") if top.tag == "cib" else None
     if configuration is None:
         raise CommandFailed(ExitCode.DATAERR, f"Give a <cib> or a <configuration>, not <{top.tag}>")
-    add_sections(configuration, present.configuration, only_empty=True)  # who may see nothing of a section was not given it
+    add_sections(
+        configuration, present.configuration, only_empty=True
+    )  # who may see nothing of a section was not given it
     target = present.copy()
     if schema := top.get("validate-with"):
         target.root.set("validate-with", schema)
@@ -255,7 +257,6 @@ def as_value(change: StagedChange, setting: Setting) -> Change:
     return Change(id=change.id, by=change.by, created_at=change.created_at, effects=found, is_stale=is_stale)
 
 
-# ---- masked values ---------------------------------------------------------------------------------------------------
 # Values that were masked on their way out, and come back in a configuration: they get what they have in the present one.
 # Only what will be masked again: under another name a secret would be shown to who may not see it, and the mask stays.
 

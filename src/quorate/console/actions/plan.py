@@ -45,7 +45,6 @@ from ..reading.texts import effect, masked, of_sentence, plain
 from ..values import Act, Answer, ConfirmOff, Effects, Fence, Level, Maintenance, Move, Text
 from .trial import Beside, change_of, cleared, command_of, difference_between, tried
 
-# ---- the doctor's new findings ---------------------------------------------------------------------------------------
 # What the doctor would find with another configuration, and does not find with the present one.
 
 
@@ -54,7 +53,9 @@ _LEVELS: Mapping[Severity, Level] = {Severity.ADVICE: "notice", Severity.WARNING
 
 def _new_findings(settings: Settings, reply: StatusReply, before: Cib, after: Cib, now: int) -> list[Text]:
     known = [(each.code, each.what) for each in _found(settings, reply, before, now)]
-    return [_text_of_finding(each) for each in _found(settings, reply, after, now) if (each.code, each.what) not in known]
+    return [
+        _text_of_finding(each) for each in _found(settings, reply, after, now) if (each.code, each.what) not in known
+    ]
 
 
 def _found(settings: Settings, reply: StatusReply, cib: Cib, now: int) -> tuple[Finding, ...]:
@@ -71,7 +72,6 @@ def _text_of_finding(finding: Finding) -> Text:
     )
 
 
-# ---- the scheduler's actions -----------------------------------------------------------------------------------------
 # What the cluster would do with a document: its actions in their order, and how long each service would be away.
 # The times are those of `tools/simulate/timetable`.
 
@@ -104,9 +104,17 @@ def foreseen(root: etree._Element, now: LocalTime, ended_at_once: Collection[str
     fencings = node_changes(ws)
     return Foreseen(
         actions=(*(of_sentence(each, "warning") for each in fencings), *map(_text_of_action, changes)),
-        away_s={name: round((ended[name] - at) / 1000, 1) for name, at in sorted(began.items()) if name in ended.keys() - devices},
+        away_s={
+            name: round((ended[name] - at) / 1000, 1)
+            for name, at in sorted(began.items())
+            if name in ended.keys() - devices
+        },
         stopped=tuple(name for name in stopped if name not in devices),
-        started=tuple(each.resource for each in changes if each.verb == "Start" and each.resource in ended.keys() - devices - began.keys()),
+        started=tuple(
+            each.resource
+            for each in changes
+            if each.verb == "Start" and each.resource in ended.keys() - devices - began.keys()
+        ),
     )
 
 
@@ -114,9 +122,6 @@ def _text_of_action(change: SummaryLine) -> Text:
     reason = masked(change.reason.strip())
     text = effect("notice", f"verb-{change.verb.lower()}", resource=change.resource, details=change.details)
     return msgspec.structs.replace(text, text=f"{text.text} {reason}".strip())
-
-
-# ---- the plan --------------------------------------------------------------------------------------------------------
 
 
 NOTHING = Foreseen(actions=(), away_s={}, stopped=())
@@ -188,7 +193,9 @@ def plan(setting: Setting, act: Act) -> ActPlan:
     found = difference_between(present, target, setting.now, is_whole=setting.is_whole)
     patch, lines = found.patch, found.lines
     words = " ".join(command)
-    effects = effects_of(setting, patch, done.beside, lines, [plain(masked(text), "warning") for text in done.warnings], repr(act))
+    effects = effects_of(
+        setting, patch, done.beside, lines, [plain(masked(text), "warning") for text in done.warnings], repr(act)
+    )
     return ActPlan(
         effects=msgspec.structs.replace(effects, leaves=_left(setting, act, lines)),
         patch=patch,
@@ -201,7 +208,10 @@ def _known(cib: Cib, act: Act) -> Act:
     """The same with its node as the cluster spells it. Refused if there is no such node or resource."""
     node, resource = getattr(act, "node", ""), getattr(act, "resource", "")
     if node:
-        known = (*cib.configuration.iterfind("nodes/node"), *cib.status.iterfind("node_state"))  # remote nodes may have the second only
+        known = (
+            *cib.configuration.iterfind("nodes/node"),
+            *cib.status.iterfind("node_state"),
+        )  # remote nodes may have the second only
         names = [each.get("uname") or "" for each in known]
         spelt = as_known(node, names)
         if spelt not in names:
@@ -214,7 +224,12 @@ def _known(cib: Cib, act: Act) -> Act:
 
 
 def effects_of(
-    setting: Setting, patch: bytes, beside: Sequence[Beside], lines: Sequence[str], findings: Sequence[Text], subject: str
+    setting: Setting,
+    patch: bytes,
+    beside: Sequence[Beside],
+    lines: Sequence[str],
+    findings: Sequence[Text],
+    subject: str,
 ) -> Effects:
     """The effects of a change of the configuration. CommandFailed when the visitor may not make it."""
     whole = document(setting.whole)
@@ -239,7 +254,9 @@ def _judge(setting: Setting, whole: Cib, patch: bytes, beside: Sequence[Beside])
     refused: changes.ChangeRefusal | entries.Change | None = None
     if patch:
         request = protocol.CibChange(serial=0, request="", kind="patch", xml=patch)
-        refused = changes.refusal(whole, request, user, groups, now) or changes.settled(whole, change_of(patch, now, user, groups))
+        refused = changes.refusal(whole, request, user, groups, now) or changes.settled(
+            whole, change_of(patch, now, user, groups)
+        )
     for each in beside:
         if isinstance(refused, changes.ChangeRefusal):
             break
@@ -251,12 +268,9 @@ def _judge(setting: Setting, whole: Cib, patch: bytes, beside: Sequence[Beside])
         raise CommandRefused(refused.rc, refused.message)
 
 
-# ---- what is shown ---------------------------------------------------------------------------------------------------
-
-
 def _shown(
     setting: Setting, found: Foreseen, lines: Sequence[str], findings: Sequence[Text], subject: str, back: str = ""
-) -> Effects:  # fmt: skip
+) -> Effects:
     """The effects as the visitor is shown them. A restricted visitor is told nothing of what he may not see."""
     hidden = setting.hidden()
     actions = tuple(shown for text in found.actions if (shown := _without(text, hidden)) is not None)
@@ -294,7 +308,13 @@ def _without(text: Text, hidden: frozenset[str]) -> Text | None:
 
 
 def _summary(
-    actions: Sequence[Text], away: dict[str, float], stopped: tuple[str, ...], started: tuple[str, ...], *, sees_all: bool, back: str
+    actions: Sequence[Text],
+    away: dict[str, float],
+    stopped: tuple[str, ...],
+    started: tuple[str, ...],
+    *,
+    sees_all: bool,
+    back: str,
 ) -> Text:
     if stopped and back:
         return effect("error", "stops-until-back", names=stopped, node=back)
@@ -318,11 +338,10 @@ def _left(setting: Setting, act: Act, lines: Sequence[str]) -> tuple[Text, ...]:
     made = [line.split()[2] for line in lines if line.startswith("+ location cli-")]
     command = f"crm resource clear {act.resource}"
     if act.minutes:
-        return tuple(effect("notice", "left-for-a-while", name=name, minutes=act.minutes, command=command) for name in made)
+        return tuple(
+            effect("notice", "left-for-a-while", name=name, minutes=act.minutes, command=command) for name in made
+        )
     return tuple(effect("warning", "left", name=name, command=command) for name in made)
-
-
-# ---- words to the manager --------------------------------------------------------------------------------------------
 
 
 def _of_word(setting: Setting, act: Act) -> ActPlan:
@@ -350,7 +369,9 @@ def _of_fencing(setting: Setting, node: str, action: str) -> Effects:
     if why is None and not has_watchdogs and not read_devices(cib):
         why = say("effects.no-device")
     if why is not None:
-        return _shown(setting, NOTHING, (), (effect("error", "cannot-fence", node=node, why=why),), f"fence {action} {node}")
+        return _shown(
+            setting, NOTHING, (), (effect("error", "cannot-fence", node=node, why=why),), f"fence {action} {node}"
+        )
     return _after(setting, "node-fail", node, f"fence {action}", back=node if action == "reboot" else "")
 
 
@@ -364,11 +385,15 @@ def _of_answer(setting: Setting, act: Answer) -> ActPlan:
     if question is None:
         raise CommandRefused(ExitCode.NOSUCH, say("reasons.no-question", question=act.question))
     if act.word not in question.words:
-        raise CommandRefused(ExitCode.USAGE, say("reasons.no-answer-to-this", word=act.word, words=tuple(question.words)))
+        raise CommandRefused(
+            ExitCode.USAGE, say("reasons.no-answer-to-this", word=act.word, words=tuple(question.words))
+        )
     node = question.node
     if act.word == "off":
         return _of_off(setting, node)
-    word = protocol.TakeoverAsked(serial=0, request="", node=node, word=act.word, boot_id=question.boot_id, loss=question.loss)
+    word = protocol.TakeoverAsked(
+        serial=0, request="", node=node, word=act.word, boot_id=question.boot_id, loss=question.loss
+    )
     return ActPlan(effects=_after(setting, "node-down" if act.word == "now" else "", node, act.word), beside=(word,))
 
 

@@ -1,4 +1,5 @@
-"""An act tried on a copy of the cluster's document: its command, what that changes, what it asks of the manager besides, and what it says.
+"""An act tried on a copy of the cluster's document: its command, what that changes, what it asks of the
+manager besides, and what it says.
 """
 
 from __future__ import annotations
@@ -27,7 +28,6 @@ from quorate.tools.invocation import Invocation
 
 from ..values import Act, Cleanup, Clear, Maintenance, Move, Run, Standby
 
-# ---- the command of an act -------------------------------------------------------------------------------------------
 # The command that each act stands for, as words of a command line.
 # Names come from the configuration, so they can be any word. `forever` stands behind the names of nodes because `crm node` would take a
 # last word such as `reboot` for a lifetime; resources are moved and cleaned up by `crm_resource`, as `crm resource` does it itself.
@@ -50,19 +50,27 @@ def command_of(act: Act) -> Command | None:
             return ("crm", "maintenance", "on" if on else "off")
         case Move(resource=resource, node=node, minutes=minutes):
             lifetime = ("--lifetime", f"PT{minutes}M") if minutes else ()
-            return ("crm_resource", "--quiet", "--move", "--resource", resource, *(("--node", node) if node else ("--force",)), *lifetime)
+            return (
+                "crm_resource",
+                "--quiet",
+                "--move",
+                "--resource",
+                resource,
+                *(("--node", node) if node else ("--force",)),
+                *lifetime,
+            )
         case Clear(resource=resource):
             return ("crm_resource", "--quiet", "--clear", "--resource", resource)
         case Cleanup(resource=resource, node=node):
             return (
-                "crm_resource", "--cleanup", *(("--resource", resource) if resource else ()), *(("--node", node) if node else ()),
-            )  # fmt: skip
+                "crm_resource",
+                "--cleanup",
+                *(("--resource", resource) if resource else ()),
+                *(("--node", node) if node else ()),
+            )
         case Run(resource=resource, on=on):
             return ("crm", "resource", "start" if on else "stop", resource)
     return None
-
-
-# ---- the trial -------------------------------------------------------------------------------------------------------
 
 
 Beside = protocol.AttributeSet | protocol.ClearHistory
@@ -111,7 +119,11 @@ class TrialWire:
             case protocol.AttributeQuery(name=name, node=node):
                 names = status.node_names(self.cib) if node == "" else [node or self._reply.node]
                 known = ((each, known_attribute(self.cib, each, name, "instance_attributes")) for each in names)
-                values = tuple(protocol.AttributeValue(node=each, name=name, value=text) for each, text in known if text is not None)
+                values = tuple(
+                    protocol.AttributeValue(node=each, name=name, value=text)
+                    for each, text in known
+                    if text is not None
+                )
                 return protocol.AttributeReply(serial=serial, rc=0 if values else ExitCode.NOSUCH, values=values)
             case protocol.CibChange():
                 return self._change(request)
@@ -127,7 +139,9 @@ class TrialWire:
                 return protocol.Reply(serial=serial)
             case protocol.WaitIdle():
                 return protocol.Reply(serial=serial)
-        return protocol.Reply(serial=serial, rc=ExitCode.UNIMPLEMENT_FEATURE, message=f"{type(request).__name__} cannot be tried")
+        return protocol.Reply(
+            serial=serial, rc=ExitCode.UNIMPLEMENT_FEATURE, message=f"{type(request).__name__} cannot be tried"
+        )
 
     def _query(self, request: protocol.CibQuery) -> protocol.Reply:
         try:
@@ -138,9 +152,17 @@ class TrialWire:
 
     def _change(self, request: protocol.CibChange) -> protocol.Reply:
         entry = entries.Change(
-            request=request.request, origin="", client=self.client, user=self.user, kind=request.kind, section=request.section,
-            xpath=request.xpath, xml=request.xml, allow_create=request.allow_create, at=self._now,
-        )  # fmt: skip
+            request=request.request,
+            origin="",
+            client=self.client,
+            user=self.user,
+            kind=request.kind,
+            section=request.section,
+            xpath=request.xpath,
+            xml=request.xml,
+            allow_create=request.allow_create,
+            at=self._now,
+        )
         outcome = guarded(self.cib, operation_of(entry))
         return protocol.Reply(serial=request.serial, rc=outcome.rc, message=outcome.message)
 
@@ -148,9 +170,13 @@ class TrialWire:
 def cleared(request: protocol.ClearHistory) -> entries.HistoryCleared:
     """The log entry for a request to clear the history, as the manager makes it."""
     return entries.HistoryCleared(
-        request=request.request, node=request.node, resource=request.resource, operation=request.operation,
-        interval_ms=request.interval_ms, failures_only=request.failures_only,
-    )  # fmt: skip
+        request=request.request,
+        node=request.node,
+        resource=request.resource,
+        operation=request.operation,
+        interval_ms=request.interval_ms,
+        failures_only=request.failures_only,
+    )
 
 
 class Tried(msgspec.Struct, frozen=True, kw_only=True):
@@ -174,7 +200,6 @@ def tried(command: Command, cib: Cib, reply: protocol.StatusReply, now: LocalTim
     return Tried(cib=wire.cib, beside=tuple(wire.beside), warnings=said)
 
 
-# ---- the difference --------------------------------------------------------------------------------------------------
 # The difference between the present configuration and a wanted one: as a patch for the manager, and as lines for people.
 
 
@@ -200,4 +225,6 @@ def difference_between(present: Cib, target: Cib, now: int, *, is_whole: bool) -
 
 
 def change_of(patch: bytes, now: int, user: str = "root", groups: tuple[str, ...] = ()) -> entries.Change:
-    return entries.Change(request="", origin="", client="console", user=user, kind="patch", xml=patch, at=now, groups=groups)
+    return entries.Change(
+        request="", origin="", client="console", user=user, kind="patch", xml=patch, at=now, groups=groups
+    )

@@ -74,7 +74,13 @@ def _read(call: ApiCall, kind: type[Act], body: bytes, of: str) -> Act:
     known = fields_of(kind, of)
     if unknown := [name for name in given if name not in known]:
         remedy = f"It may have {', '.join(known)}" if known else "It needs no fields"
-        raise Refused(422, "unknown-field", f"The body has a field {str(unknown[0])!r} that this does not know", remedy=remedy, rc=65)
+        raise Refused(
+            422,
+            "unknown-field",
+            f"The body has a field {str(unknown[0])!r} that this does not know",
+            remedy=remedy,
+            rc=65,
+        )
     blank = {"confirm": ""} if "confirm" in known else {}  # who only looks at the effects types nothing
     return _converted(blank | given | ({of: call.name(of)} if of else {}), kind)
 
@@ -87,9 +93,6 @@ def _converted(given: dict[str, Any], kind: type[Act]) -> Act:
     if isinstance(act, Move) and act.minutes < 0:
         raise Refused(422, "invalid", "minutes cannot be negative", rc=65)
     return act
-
-
-# ---- headers and options ----------------------------------------------------------------------------------------------
 
 
 def condition(call: ApiCall) -> str:
@@ -134,15 +137,16 @@ async def _while_there(call: ApiCall, work: Coroutine[Any, Any, T]) -> T:
         task.cancel()
 
 
-# ---- staged changes ---------------------------------------------------------------------------------------------------
-
-
 async def _stage(call: ApiCall) -> Given:
     body = await call.request.body()
     if not body.strip():
-        raise Refused(400, "no-body", "The body must be the new configuration: XML, as GET configuration gives it", rc=65)
+        raise Refused(
+            400, "no-body", "The body must be the new configuration: XML, as GET configuration gives it", rc=65
+        )
     change = await _while_there(call, call.cluster.stage(call.visitor, body))
-    return Given(value=change, etag=change.effects.etag, status=201, location=f"{call.request.url.path.rstrip('/')}/{change.id}")
+    return Given(
+        value=change, etag=change.effects.etag, status=201, location=f"{call.request.url.path.rstrip('/')}/{change.id}"
+    )
 
 
 async def _change(call: ApiCall) -> Given:
@@ -156,7 +160,9 @@ async def _effects(call: ApiCall) -> Given:
 
 
 async def _commit(call: ApiCall) -> Given:
-    return Given(value=await call.cluster.commit(call.visitor, call.name("change"), etag=condition(call), wait_s=wait_s(call)))
+    return Given(
+        value=await call.cluster.commit(call.visitor, call.name("change"), etag=condition(call), wait_s=wait_s(call))
+    )
 
 
 async def _drop(call: ApiCall) -> Given:
@@ -175,12 +181,22 @@ async def _prove(call: ApiCall) -> Given:
 
 def _post(path: str, summary: str, kind: type[Act], of: str = "") -> Endpoint:
     return Endpoint(
-        method="POST", path=path, summary=summary, gives=Done, takes=kind, of=of, scope="operate", is_act=True, handler=_act(kind, of)
-    )  # fmt: skip
+        method="POST",
+        path=path,
+        summary=summary,
+        gives=Done,
+        takes=kind,
+        of=of,
+        scope="operate",
+        is_act=True,
+        handler=_act(kind, of),
+    )
 
 
 ROWS: Collection[Endpoint] = (
-    _post("/nodes/{node}/standby", "Put a node into standby, so that its services move away, or end this", Standby, "node"),
+    _post(
+        "/nodes/{node}/standby", "Put a node into standby, so that its services move away, or end this", Standby, "node"
+    ),
     _post("/nodes/{node}/maintenance", "Begin or end the maintenance of a node", Maintenance, "node"),
     _post("/nodes/{node}/fence", "Switch a node off, or restart it", Fence, "node"),
     _post("/nodes/{node}/confirm", "Confirm that a node is off", ConfirmOff, "node"),
@@ -192,18 +208,71 @@ ROWS: Collection[Endpoint] = (
     _post("/cleanup", "Clean up the failures of all resources", Cleanup),
     _post("/maintenance", "Begin or end the maintenance of the whole cluster", Maintenance),
     _post("/questions/{question}/answer", "Answer a question", Answer, "question"),
-    Endpoint(method="POST", path="/changes", summary="Stage a new configuration, given as XML", gives=Change, takes=bytes,
-        scope="configure", handler=_stage, status=201),
-    Endpoint(method="GET", path="/changes/{change}", summary="A staged change", gives=Change, scope="configure", handler=_change),
-    Endpoint(method="GET", path="/changes/{change}/effects", summary="What a staged change would do now", gives=Effects, scope="configure",
-        handler=_effects),
-    Endpoint(method="POST", path="/changes/{change}/commit", summary="Carry out a staged change", gives=Done, scope="configure",
-        handler=_commit),
-    Endpoint(method="POST", path="/changes/{change}/proof", summary="Simulate every single fault with a staged change, and compare",
-        gives=Proof, scope="configure", handler=_prove, status=202),
-    Endpoint(method="DELETE", path="/changes/{change}", summary="Delete a staged change", scope="configure", handler=_drop, status=204),
-    Endpoint(method="GET", path="/proofs", summary="The results of the simulated faults",
-        gives=tuple[Proof, ...], handler=_proofs),
-    Endpoint(method="POST", path="/proofs", summary="Simulate every single fault with the present configuration", gives=Proof,
-        scope="operate", handler=_prove, status=202),
-)  # fmt: skip
+    Endpoint(
+        method="POST",
+        path="/changes",
+        summary="Stage a new configuration, given as XML",
+        gives=Change,
+        takes=bytes,
+        scope="configure",
+        handler=_stage,
+        status=201,
+    ),
+    Endpoint(
+        method="GET",
+        path="/changes/{change}",
+        summary="A staged change",
+        gives=Change,
+        scope="configure",
+        handler=_change,
+    ),
+    Endpoint(
+        method="GET",
+        path="/changes/{change}/effects",
+        summary="What a staged change would do now",
+        gives=Effects,
+        scope="configure",
+        handler=_effects,
+    ),
+    Endpoint(
+        method="POST",
+        path="/changes/{change}/commit",
+        summary="Carry out a staged change",
+        gives=Done,
+        scope="configure",
+        handler=_commit,
+    ),
+    Endpoint(
+        method="POST",
+        path="/changes/{change}/proof",
+        summary="Simulate every single fault with a staged change, and compare",
+        gives=Proof,
+        scope="configure",
+        handler=_prove,
+        status=202,
+    ),
+    Endpoint(
+        method="DELETE",
+        path="/changes/{change}",
+        summary="Delete a staged change",
+        scope="configure",
+        handler=_drop,
+        status=204,
+    ),
+    Endpoint(
+        method="GET",
+        path="/proofs",
+        summary="The results of the simulated faults",
+        gives=tuple[Proof, ...],
+        handler=_proofs,
+    ),
+    Endpoint(
+        method="POST",
+        path="/proofs",
+        summary="Simulate every single fault with the present configuration",
+        gives=Proof,
+        scope="operate",
+        handler=_prove,
+        status=202,
+    ),
+)

@@ -22,14 +22,20 @@ Schema = dict[str, Any]
 _REFERENCE = "#/components/schemas/{name}"
 JSON = "application/json"
 _IN_PATH = re.compile(r"\{(\w+)\}")
-_SCOPES: dict[Scope, str] = {"read": "", "operate": "Needs the scope operate. ", "configure": "Needs the scope configure. "}
+_SCOPES: dict[Scope, str] = {
+    "read": "",
+    "operate": "Needs the scope operate. ",
+    "configure": "Needs the scope configure. ",
+}
 EVENTS = {
     "get": {
         "operationId": "events",
         "summary": "A stream of server-sent events: one at once, and one after each change",
         "description": "The event `changed` has the new ETag of the status. Read the status again after each event. The "
         "ETag is empty while the manager does not answer.",
-        "responses": {"200": {"description": "The stream", "content": {"text/event-stream": {"schema": {"type": "string"}}}}},
+        "responses": {
+            "200": {"description": "The stream", "content": {"text/event-stream": {"schema": {"type": "string"}}}}
+        },
     }
 }
 
@@ -46,9 +52,16 @@ def description(rows: Sequence[Endpoint]) -> Schema:
     paths[f"{ROOT}/events"] = copy.deepcopy(EVENTS)
     return {
         "openapi": "3.1.0",
-        "info": {"title": "quorate console", "version": "1", "license": {"name": "GPL-2.0-or-later", "identifier": "GPL-2.0-or-later"}},
+        "info": {
+            "title": "quorate console",
+            "version": "1",
+            "license": {"name": "GPL-2.0-or-later", "identifier": "GPL-2.0-or-later"},
+        },
         "paths": dict(sorted(paths.items())),
-        "components": {"schemas": dict(sorted(components.items())), "securitySchemes": {"token": {"type": "http", "scheme": "bearer"}}},
+        "components": {
+            "schemas": dict(sorted(components.items())),
+            "securitySchemes": {"token": {"type": "http", "scheme": "bearer"}},
+        },
         "security": [{"token": []}],
     }
 
@@ -97,8 +110,14 @@ _TEXT = {"type": "string"}
 def _body(row: Endpoint, whole: Schema) -> Schema:
     """The act without what stands in the path."""
     names = fields_of(row.takes, row.of)
-    found: Schema = {"type": "object", "properties": {name: whole["properties"][name] for name in names}, "additionalProperties": False}
-    required = [name for name in whole.get("required", ()) if name in names and name != "confirm"]  # a dry run needs none
+    found: Schema = {
+        "type": "object",
+        "properties": {name: whole["properties"][name] for name in names},
+        "additionalProperties": False,
+    }
+    required = [
+        name for name in whole.get("required", ()) if name in names and name != "confirm"
+    ]  # a dry run needs none
     return found | ({"required": required} if required else {})
 
 
@@ -108,9 +127,14 @@ def _answer(row: Endpoint, schemas: dict[str, Schema]) -> Schema:
     content: Schema = {} if row.media == JSON else {row.media: {"schema": _TEXT}}
     if row.gives is not None:
         schema = schemas[_name_of(row)]
-        content[JSON] = {"schema": {"anyOf": [schema, schemas["GET /changes/{change}/effects"]]} if row.is_act else schema}
+        content[JSON] = {
+            "schema": {"anyOf": [schema, schemas["GET /changes/{change}/effects"]]} if row.is_act else schema
+        }
     return {"description": "The answer", "headers": {"ETag": {"schema": _TEXT}}, "content": content}
 
 
 def _problem(schemas: dict[str, Schema]) -> Schema:
-    return {"description": "It was refused, and changed nothing", "content": {"application/problem+json": {"schema": schemas["Problem"]}}}
+    return {
+        "description": "It was refused, and changed nothing",
+        "content": {"application/problem+json": {"schema": schemas["Problem"]}},
+    }

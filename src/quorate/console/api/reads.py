@@ -78,36 +78,97 @@ class XmlElement(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 def _plain(element: etree._Element) -> XmlElement:
     attributes = {str(key): str(value) for key, value in element.attrib.items()}
-    return XmlElement(name=str(element.tag), attributes=attributes, children=tuple(map(_plain, element.iterchildren(etree.Element))))
+    return XmlElement(
+        name=str(element.tag), attributes=attributes, children=tuple(map(_plain, element.iterchildren(etree.Element)))
+    )
 
 
 ROWS = (
-    Endpoint(method="GET", path="/status", summary="Everything about the cluster, as it was at one moment", gives=Status,
-        handler=_part(lambda status, _: status)),
-    Endpoint(method="GET", path="/nodes", summary="The nodes", gives=tuple[Node, ...], handler=_part(lambda status, _: status.nodes)),
+    Endpoint(
+        method="GET",
+        path="/status",
+        summary="Everything about the cluster, as it was at one moment",
+        gives=Status,
+        handler=_part(lambda status, _: status),
+    ),
+    Endpoint(
+        method="GET",
+        path="/nodes",
+        summary="The nodes",
+        gives=tuple[Node, ...],
+        handler=_part(lambda status, _: status.nodes),
+    ),
     Endpoint(method="GET", path="/nodes/{node}", summary="One node", gives=Node, handler=_part(_node)),
-    Endpoint(method="GET", path="/resources", summary="The resources, each with the resources inside it", gives=tuple[Resource, ...],
-        handler=_part(lambda status, _: status.resources)),
-    Endpoint(method="GET", path="/resources/{resource}", summary="One resource", gives=Resource, handler=_part(_resource)),
-    Endpoint(method="GET", path="/resources/{resource}/why", summary="Why a resource runs where it does, and what would move it", gives=Why,
-        handler=_why),
-    Endpoint(method="GET", path="/links", summary="The heartbeat links of the node that answers", gives=tuple[Link, ...],
-        handler=_part(lambda status, _: status.links)),
-    Endpoint(method="GET", path="/arbiters", summary="The arbiters and their last answers", gives=tuple[Arbiter, ...],
-        handler=_part(lambda status, _: status.arbiters)),
-    Endpoint(method="GET", path="/fencing", summary="The history of fencing, the newest first", gives=tuple[Fencing, ...],
-        handler=_fencing),
-    Endpoint(method="GET", path="/questions", summary="Questions that only a person can answer", gives=tuple[Question, ...],
-        handler=_part(lambda status, _: status.questions)),
-    Endpoint(method="GET", path="/incidents", summary="What went wrong in the last days, the newest first", gives=tuple[Incident, ...],
-        handler=_part(lambda status, _: status.incidents)),
-    Endpoint(method="GET", path="/incidents/{incident}", summary="One incident as a time line", gives=TimeLine, handler=_incident),
-    Endpoint(method="GET", path="/configuration", summary="The CIB without the values of secrets, as XML or JSON", handler=_configuration,
-        media=XML, gives=XmlElement),
-)  # fmt: skip
+    Endpoint(
+        method="GET",
+        path="/resources",
+        summary="The resources, each with the resources inside it",
+        gives=tuple[Resource, ...],
+        handler=_part(lambda status, _: status.resources),
+    ),
+    Endpoint(
+        method="GET", path="/resources/{resource}", summary="One resource", gives=Resource, handler=_part(_resource)
+    ),
+    Endpoint(
+        method="GET",
+        path="/resources/{resource}/why",
+        summary="Why a resource runs where it does, and what would move it",
+        gives=Why,
+        handler=_why,
+    ),
+    Endpoint(
+        method="GET",
+        path="/links",
+        summary="The heartbeat links of the node that answers",
+        gives=tuple[Link, ...],
+        handler=_part(lambda status, _: status.links),
+    ),
+    Endpoint(
+        method="GET",
+        path="/arbiters",
+        summary="The arbiters and their last answers",
+        gives=tuple[Arbiter, ...],
+        handler=_part(lambda status, _: status.arbiters),
+    ),
+    Endpoint(
+        method="GET",
+        path="/fencing",
+        summary="The history of fencing, the newest first",
+        gives=tuple[Fencing, ...],
+        handler=_fencing,
+    ),
+    Endpoint(
+        method="GET",
+        path="/questions",
+        summary="Questions that only a person can answer",
+        gives=tuple[Question, ...],
+        handler=_part(lambda status, _: status.questions),
+    ),
+    Endpoint(
+        method="GET",
+        path="/incidents",
+        summary="What went wrong in the last days, the newest first",
+        gives=tuple[Incident, ...],
+        handler=_part(lambda status, _: status.incidents),
+    ),
+    Endpoint(
+        method="GET",
+        path="/incidents/{incident}",
+        summary="One incident as a time line",
+        gives=TimeLine,
+        handler=_incident,
+    ),
+    Endpoint(
+        method="GET",
+        path="/configuration",
+        summary="The CIB without the values of secrets, as XML or JSON",
+        handler=_configuration,
+        media=XML,
+        gives=XmlElement,
+    ),
+)
 
 
-# ---- events ----------------------------------------------------------------------------------------------------------
 # Server-sent events: `changed` with the ETag of the status. Who gets one reads anew, so no change can be missed.
 
 

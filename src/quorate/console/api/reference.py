@@ -26,7 +26,9 @@ def is_open(row: Endpoint, scope: str) -> bool:
 def table() -> str:
     lines = [_HEAD, ("---",) * len(_HEAD)]
     for row in ROWS:
-        lines.append((f"`{row.method} {row.path}`", row.summary, *("yes" if is_open(row, scope) else "no" for scope in SCOPES)))
+        lines.append(
+            (f"`{row.method} {row.path}`", row.summary, *("yes" if is_open(row, scope) else "no" for scope in SCOPES))
+        )
     lines.append(("`GET /events`", "A stream of events, one after each change", *("yes",) * len(SCOPES)))
     return "".join(f"| {' | '.join(line)} |\n" for line in lines)
 

@@ -36,7 +36,6 @@ from .connection import CLIENT, OWN, ManagerConnection, ManagerSilent, refused, 
 from .visible_status import StatusViewer, VisibleStatus, local_now, only_its_incident, person, require, seconds
 from .workers import Bench, Proofs, Workers
 
-# ---- submitting ------------------------------------------------------------------------------------------------------
 # What was decided is given to the manager, once.
 # A request has an id that is made of the user and his key. When its answer is lost, the manager is asked what became of it, and only what
 # it does not know is sent again.
@@ -54,7 +53,9 @@ class Submitter:
 
     async def patch(self, id: str, patch: bytes, words: str, who: VisibleStatus) -> None:
         """Apply a patch to the configuration, as a whole or not at all. Raises Refused."""
-        await self.send(id, protocol.CibChange(serial=0, request=id, kind="patch", xml=patch, command=words[:COMMAND_MAX]), who)
+        await self.send(
+            id, protocol.CibChange(serial=0, request=id, kind="patch", xml=patch, command=words[:COMMAND_MAX]), who
+        )
 
     async def send(self, id: str, request: protocol.Request, who: VisibleStatus) -> None:
         request = msgspec.structs.replace(request, request=id, user=who.user, groups=who.groups, client=CLIENT)
@@ -76,13 +77,17 @@ class Submitter:
         """Whether it is known to be done. Raises Refused for one that was refused, or when nobody knows."""
         while True:
             try:
-                answer = await self._connection.ask(protocol.Fate(serial=0, request=id, user=OWN, client=CLIENT), CHANGE_SECONDS, proof)
+                answer = await self._connection.ask(
+                    protocol.Fate(serial=0, request=id, user=OWN, client=CLIENT), CHANGE_SECONDS, proof
+                )
             except ManagerSilent as silence:
                 if asyncio.get_running_loop().time() > deadline:
                     raise _unknown(silence) from None
                 await asyncio.sleep(0.2)
                 continue
-            found: dict[str, Any] = answer.data if isinstance(answer, protocol.Reply) and isinstance(answer.data, dict) else {}
+            found: dict[str, Any] = (
+                answer.data if isinstance(answer, protocol.Reply) and isinstance(answer.data, dict) else {}
+            )
             if found.get("known") and found.get("rc"):
                 raise refused_with(int(found["rc"]), str(found.get("message", "")))
             return bool(found.get("known"))
@@ -102,9 +107,6 @@ def _unknown(silence: ManagerSilent) -> Refused:
     return Refused(504, "indeterminate", why, remedy=say("reasons.same-key"), rc=ExitCode.INDETERMINATE)
 
 
-# ---- acts and staged changes -----------------------------------------------------------------------------------------
-
-
 T = TypeVar("T")
 Work = Callable[[], Coroutine[Any, Any, None]]
 KEYS_MAX = 1_000
@@ -114,7 +116,14 @@ ATTEMPTS = 4  # of an act whose effects are still the same while others change t
 
 
 class Acts:
-    def __init__(self, viewer: StatusViewer, submitter: Submitter, settings: Settings | None, store: StagedStore, workers: Workers) -> None:
+    def __init__(
+        self,
+        viewer: StatusViewer,
+        submitter: Submitter,
+        settings: Settings | None,
+        store: StagedStore,
+        workers: Workers,
+    ) -> None:
         self._viewer = viewer
         self._submitter = submitter
         self._workers = workers
@@ -126,8 +135,6 @@ class Acts:
     async def close(self) -> None:
         await self._proofs.close()
 
-    # ---- acts -------------------------------------------------------------------------------------------------------
-
     async def effects(self, who: Visitor, act: Act) -> Effects:
         _may_act(who, act)
         setting = self._setting(await self._sight(who))
@@ -137,7 +144,9 @@ class Acts:
         """One that was begun is done to its end, whatever becomes of who has asked."""
         _may_act(who, act)
         id = digest((who.user, who.incident, request or request_id()))
-        return await self._once(id, digest(repr(act)), lambda: self._do(who, act, etag, id, is_again=bool(request)), wait_s, who)
+        return await self._once(
+            id, digest(repr(act)), lambda: self._do(who, act, etag, id, is_again=bool(request)), wait_s, who
+        )
 
     async def _do(self, who: Visitor, act: Act, etag: str, id: str, *, is_again: bool) -> None:
         sight = await self._sight(who)  # a manager that is down is told as such
@@ -148,10 +157,14 @@ class Acts:
             found = await self._worked_out(who, self._bench(act), plan, setting, act)
             if found.confirm and not same(getattr(act, "confirm", ""), found.confirm):
                 raise refused_with(107, say("reasons.type-name", node=found.confirm))
-            if not (is_again and any(fence.id == id for fence in sight.whole.fences)):  # else the manager says what became of it
+            if not (
+                is_again and any(fence.id == id for fence in sight.whole.fences)
+            ):  # else the manager says what became of it
                 _compare(etag, found.effects)
             try:
-                return await self._carry_out(found, sight, attempt, by=f"the link of {who.incident}" if who.incident else "")
+                return await self._carry_out(
+                    found, sight, attempt, by=f"the link of {who.incident}" if who.incident else ""
+                )
             except Refused as refused:
                 if refused.status != OVERTAKEN or attempt == _attempts(id)[-1]:
                     raise
@@ -182,7 +195,12 @@ class Acts:
     async def _once(self, id: str, subject: str, work: Work, wait_s: float, who: Visitor) -> Done:
         known = self._asked.get(id)
         if known is not None and known[0] != subject:
-            raise Refused(422, "key-used", "This Idempotency-Key was used for something else already: take a new one for each act", rc=64)
+            raise Refused(
+                422,
+                "key-used",
+                "This Idempotency-Key was used for something else already: take a new one for each act",
+                rc=64,
+            )
         if known is None:
             while len(self._asked) >= KEYS_MAX:
                 del self._asked[next(iter(self._asked))]
@@ -201,9 +219,11 @@ class Acts:
             self._asked.pop(id, None)  # the next one with this key tries anew
             raise
         version = document((await self._sight(who)).whole).version
-        return Done(request=id, text=effect("ok", "done"), version=f"{version.admin_epoch}.{version.epoch}.{version.num_updates}")
-
-    # ---- staged changes ---------------------------------------------------------------------------------------------
+        return Done(
+            request=id,
+            text=effect("ok", "done"),
+            version=f"{version.admin_epoch}.{version.epoch}.{version.num_updates}",
+        )
 
     async def stage(self, who: Visitor, configuration: bytes) -> Change:
         require(who, "configure")
@@ -247,8 +267,6 @@ class Acts:
         self._found(setting, name)
         self._changes.drop(name)
 
-    # ---- the proof ----------------------------------------------------------------------------------------------------
-
     async def proofs(self, who: Visitor) -> tuple[Proof, ...]:
         """The known proofs. Those of staged changes are shown only to a visitor who may see these."""
         require(who, "read")
@@ -278,8 +296,6 @@ class Acts:
             raise Refused(403, "insufficient-priv", say("reasons.sees-no-proof"), rc=4)
         return setting
 
-    # ---- inner ------------------------------------------------------------------------------------------------------
-
     def _bench(self, act: Act) -> Bench:
         return self._workers.words if command_of(act) is None else self._workers.acts
 
@@ -295,8 +311,13 @@ class Acts:
 
     def _setting(self, sight: VisibleStatus) -> Setting:
         return Setting(
-            whole=sight.whole, seen=sight.seen, user=sight.user, groups=sight.groups, now=local_now(), settings=self._settings
-        )  # fmt: skip
+            whole=sight.whole,
+            seen=sight.seen,
+            user=sight.user,
+            groups=sight.groups,
+            now=local_now(),
+            settings=self._settings,
+        )
 
 
 def _epoch(setting: Setting) -> str:

@@ -94,7 +94,9 @@ class ManagerConnection:
             self._writer = writer
             self._reading = asyncio.create_task(self._read(reader, writer))
             self._serial += 1
-            writer.write(frames.frame(protocol.encode(protocol.Subscribe(serial=self._serial, user=OWN, client=CLIENT))))
+            writer.write(
+                frames.frame(protocol.encode(protocol.Subscribe(serial=self._serial, user=OWN, client=CLIENT)))
+            )
             return writer
 
     async def _read(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -121,7 +123,9 @@ class ManagerConnection:
         future = self._waiting.get(answer.serial)
         if future is not None and not future.done():
             future.set_result(answer)
-        elif isinstance(answer, protocol.Reply) and answer.serial == 0:  # the last words of a manager that refuses the connection
+        elif (
+            isinstance(answer, protocol.Reply) and answer.serial == 0
+        ):  # the last words of a manager that refuses the connection
             for other in self._waiting.values():
                 if not other.done():
                     other.set_exception(ManagerSilent(answer.message))
@@ -132,7 +136,6 @@ def _lost(error: OSError | None) -> Sentence:
     return say("reasons.manager-lost-why", why=why) if why else say("reasons.manager-lost")
 
 
-# ---- refusals --------------------------------------------------------------------------------------------------------
 # What the manager and the commands refuse, as HTTP has it: Pacemaker's exit code gives the status.
 
 

@@ -27,7 +27,6 @@ from ..reading.look import ClusterSnapshot, look
 from .connection import CLIENT, OWN, ManagerConnection, ManagerSilent, refused
 from .workers import Turns
 
-# ---- the cache -------------------------------------------------------------------------------------------------------
 # Looks at the cluster, shared by all visitors who see the same.
 # Decided here: how often the manager is asked (once in `LOOK_SECONDS`, whatever the number of visitors), and when a reading is made anew:
 # for each version of what the manager tells once, and after `OLD_SECONDS` because of what hangs on the time of day.
@@ -73,7 +72,9 @@ class StatusCache:
         self.asked_with = proof
         await asyncio.sleep(max(0.0, self._asked_at + LOOK_SECONDS - seconds()))
         self._asked_at = seconds()
-        answer = await self._connection.ask(protocol.StatusQuery(serial=0, user=user, client=CLIENT), ANSWER_SECONDS, proof)
+        answer = await self._connection.ask(
+            protocol.StatusQuery(serial=0, user=user, client=CLIENT), ANSWER_SECONDS, proof
+        )
         if not isinstance(answer, protocol.StatusReply):
             raise refused(answer)
         if answer.cib is None:
@@ -84,7 +85,9 @@ class StatusCache:
             self._readings = {}
         return self._reply
 
-    async def reading(self, reply: protocol.StatusReply, key: Hashable, make: Callable[[], T], *, long_for: str = "") -> T:
+    async def reading(
+        self, reply: protocol.StatusReply, key: Hashable, make: Callable[[], T], *, long_for: str = ""
+    ) -> T:
         """What `make` gives for this reply, made once for all who ask with the same key, beside the event loop. `long_for`: it asks the
         scheduler, for this person. Raises Refused when too many of his wait."""
         work = partial(self._reasoned, long_for) if long_for else asyncio.to_thread
@@ -108,9 +111,6 @@ def local_now() -> LocalTime:
 def seconds() -> float:
     """The time in seconds on the clock by which looks are counted."""
     return clock.now() / 1e9
-
-
-# ---- what a visitor sees ---------------------------------------------------------------------------------------------
 
 
 LOOKOUTS_MAX = 32  # of restricted users; each keeps a document
@@ -151,11 +151,19 @@ class StatusViewer:
             seen = whole = await _told(cache, since, who.proof)
         else:
             whole = await self.reply(since)
-            seen = await _told(cache, seconds(), who.proof)  # the later one: a change that is made for an older document is refused
+            seen = await _told(
+                cache, seconds(), who.proof
+            )  # the later one: a change that is made for an older document is refused
         return VisibleStatus(whole=whole, seen=seen, user=user, groups=who.groups, proof=who.proof)
 
     async def read(
-        self, who: Visitor, key: Hashable, make: Callable[[ClusterSnapshot], T], *, of_incident: bool = False, is_long: bool = False
+        self,
+        who: Visitor,
+        key: Hashable,
+        make: Callable[[ClusterSnapshot], T],
+        *,
+        of_incident: bool = False,
+        is_long: bool = False,
     ) -> T:
         """What `make` reads, once for each version of what is shown."""
         cache = self._cache_of(who, of_incident=of_incident)
@@ -176,7 +184,11 @@ class StatusViewer:
         found = self._unrestricted
         if _is_restricted(who):
             rights = (who.user, who.groups)
-            found = self._restricted.pop(rights) if rights in self._restricted else StatusCache(self._connection, self._reasons)
+            found = (
+                self._restricted.pop(rights)
+                if rights in self._restricted
+                else StatusCache(self._connection, self._reasons)
+            )
             self._restricted[rights] = found  # behind the others
             while len(self._restricted) > LOOKOUTS_MAX:
                 del self._restricted[next(iter(self._restricted))]
@@ -189,7 +201,9 @@ def person(who: Visitor) -> str:
     return who.user or f"the link of {who.incident}"
 
 
-async def _read(cache: StatusCache, key: Hashable, make: Callable[[ClusterSnapshot], T], *, proof: str = "", long_for: str = "") -> T:
+async def _read(
+    cache: StatusCache, key: Hashable, make: Callable[[ClusterSnapshot], T], *, proof: str = "", long_for: str = ""
+) -> T:
     seen = await _told(cache, 0.0, proof)
     return await cache.reading(seen, key, lambda: make(look(seen, local_now())), long_for=long_for)
 

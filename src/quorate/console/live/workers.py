@@ -36,7 +36,10 @@ T = TypeVar("T")
 WAITING_MAX = 20  # of one person
 ACT_SECONDS, DOCUMENT_SECONDS = 300, 30
 MEMORY_BYTES_MAX = 2 * 1024**3  # of a process, and so of a frame to or from it
-_HUMBLE, _WORST = 10, 1000  # a process that works on a document is the last at the processor, and the first to end when memory runs out
+_HUMBLE, _WORST = (
+    10,
+    1000,
+)  # a process that works on a document is the last at the processor, and the first to end when memory runs out
 
 
 class Turns:
@@ -100,7 +103,9 @@ class Workers:
         async with bench.turns.of(person):
             ours, theirs = socket.socketpair()
             with theirs:
-                is_taken = self._pool is not None and self._pool.hand_over(theirs, b"%d %d" % (bench.seconds, bench.is_humble))
+                is_taken = self._pool is not None and self._pool.hand_over(
+                    theirs, b"%d %d" % (bench.seconds, bench.is_humble)
+                )
             if not is_taken:
                 ours.close()
                 return await asyncio.to_thread(work, *given)
@@ -118,7 +123,9 @@ async def _answered(connection: socket.socket, seconds: int, asked: bytes) -> ob
             writer.write(frames.frame(asked))
             outcome, found = pickle.loads(await frames.read(reader, MEMORY_BYTES_MAX))
     except (TimeoutError, OSError, asyncio.IncompleteReadError):
-        raise Refused(503, "too-heavy", say("reasons.too-heavy", seconds=seconds), remedy=say("reasons.change-less"), rc=124) from None
+        raise Refused(
+            503, "too-heavy", say("reasons.too-heavy", seconds=seconds), remedy=say("reasons.change-less"), rc=124
+        ) from None
     finally:
         writer.transport.abort()
         if process >= 0:
@@ -155,7 +162,6 @@ def _serve(connection: socket.socket, limits: bytes) -> None:
     connection.sendall(frames.frame(pickle.dumps(outcome)))
 
 
-# ---- proofs ----------------------------------------------------------------------------------------------------------
 # The proofs that this console has computed, and those that are under way.
 # Decided here: one at a time, for `PROOF_SECONDS_MAX` at most, one of each person, and `PROOFS_MAX` results. The manager has no part in it.
 
@@ -181,7 +187,11 @@ class Proofs:
     def begin(self, task: Task, change: str, version: str, person: str) -> Proof:
         """Begin a proof. `change`: which one is proved; "": the present configuration. It waits for those of others. Raises Refused."""
         before = self._kept.get(change)
-        if person in self._tasks or len(self._tasks) >= PROOFS_MAX or (before is not None and before.state == "running"):
+        if (
+            person in self._tasks
+            or len(self._tasks) >= PROOFS_MAX
+            or (before is not None and before.state == "running")
+        ):
             raise Refused(409, "busy", say("reasons.proof-busy"), rc=11)
         self._kept.pop(change, None)  # the new one takes its place behind the others
         found = self._kept[change] = Proof(change=change, version=version, state="running", began_at=self._now())
@@ -206,17 +216,28 @@ class Proofs:
         except (OSError, msgspec.MsgspecError) as error:
             result = failed(say("reasons.proof-failed", why=str(error)))
         self._kept[proof.change] = msgspec.structs.replace(
-            proof, state="failed" if result.problem else "done", ended_at=self._now(), problem=result.problem,
-            said_problem=result.said_problem, faults=result.faults, not_simulated=result.not_simulated,
-            powerless=result.powerless, is_maintained=result.is_maintained,
-        )  # fmt: skip
+            proof,
+            state="failed" if result.problem else "done",
+            ended_at=self._now(),
+            problem=result.problem,
+            said_problem=result.said_problem,
+            faults=result.faults,
+            not_simulated=result.not_simulated,
+            powerless=result.powerless,
+            is_maintained=result.is_maintained,
+        )
 
 
 async def _computed(task: Task) -> ProofResult:
     """Compute a proof in a process of its own. Raises OSError, MsgspecError. The process and those that it has forked end with this."""
     pipe = asyncio.subprocess.PIPE
     process = await asyncio.create_subprocess_exec(
-        *PROOF_WORKER, str(os.getpid()), stdin=pipe, stdout=pipe, stderr=asyncio.subprocess.DEVNULL, start_new_session=True
+        *PROOF_WORKER,
+        str(os.getpid()),
+        stdin=pipe,
+        stdout=pipe,
+        stderr=asyncio.subprocess.DEVNULL,
+        start_new_session=True,
     )
     try:
         told, _ = await process.communicate(pickle.dumps(task))

@@ -69,13 +69,23 @@ def resources_of(output: bytes) -> tuple[DrbdResource, ...] | None:
         return None
 
 
-RESOURCES = Family(name="ha_cluster_drbd_resources", labels=("resource", "role", "volume", "disk_state"),
-                   text="A volume of DRBD on this node. Always 1")  # fmt: skip
-CONNECTIONS = Family(name="ha_cluster_drbd_connections", labels=("resource", "peer_node_id", "peer_role", "volume", "peer_disk_state"),
-                     text="The state of a DRBD volume on a peer, as this node sees it. Always 1")  # fmt: skip
-REPLICA = Family(name="quorate_drbd_replica_current", labels=_PEER, text="Whether a peer that should have a disk has all data")
+RESOURCES = Family(
+    name="ha_cluster_drbd_resources",
+    labels=("resource", "role", "volume", "disk_state"),
+    text="A volume of DRBD on this node. Always 1",
+)
+CONNECTIONS = Family(
+    name="ha_cluster_drbd_connections",
+    labels=("resource", "peer_node_id", "peer_role", "volume", "peer_disk_state"),
+    text="The state of a DRBD volume on a peer, as this node sees it. Always 1",
+)
+REPLICA = Family(
+    name="quorate_drbd_replica_current", labels=_PEER, text="Whether a peer that should have a disk has all data"
+)
 SPLIT_BRAIN = Family(
-    name="ha_cluster_drbd_split_brain", labels=_VOLUME, text="1 while DRBD reports a split brain. Otherwise there is no row"
+    name="ha_cluster_drbd_split_brain",
+    labels=_VOLUME,
+    text="1 while DRBD reports a split brain. Otherwise there is no row",
 )
 
 
@@ -126,16 +136,20 @@ def _connection(sheet: Sheet, resource: str, connection: DrbdConnection) -> None
     for device in connection.peer_devices:
         volume, state = str(device.volume), device.peer_disk_state.lower()
         sheet.put(
-            CONNECTIONS, 1,
-            resource=resource, peer_node_id=peer, peer_role=connection.peer_role, volume=volume, peer_disk_state=state,
-        )  # fmt: skip
+            CONNECTIONS,
+            1,
+            resource=resource,
+            peer_node_id=peer,
+            peer_role=connection.peer_role,
+            volume=volume,
+            peer_disk_state=state,
+        )
         if not device.peer_client:
             sheet.put(REPLICA, state == "uptodate", resource=resource, peer_node_id=peer, volume=volume)
         for field, family in PEER_DEVICE.items():
             sheet.put(family, getattr(device, field), resource=resource, peer_node_id=peer, volume=volume)
 
 
-# ---- DRBD 8.4 --------------------------------------------------------------------------------------------------------
 # What DRBD 8.4 tells of its volumes in /proc/drbd. Debian and Ubuntu have it in their kernels.
 # Source: Linux, drivers/block/drbd/drbd_proc.c. There is one peer, and it has no number.
 
@@ -184,9 +198,15 @@ def _number(told: Mapping[str, str], key: str) -> int:
 
 def _device(volume: int, state: str, told: Mapping[str, str]) -> DrbdDevice:
     return DrbdDevice(
-        volume=volume, disk_state=state, written=_number(told, "dw"), read=_number(told, "dr"), al_writes=_number(told, "al"),
-        bm_writes=_number(told, "bm"), upper_pending=_number(told, "ap"), lower_pending=_number(told, "lo"),
-    )  # fmt: skip
+        volume=volume,
+        disk_state=state,
+        written=_number(told, "dw"),
+        read=_number(told, "dr"),
+        al_writes=_number(told, "al"),
+        bm_writes=_number(told, "bm"),
+        upper_pending=_number(told, "ap"),
+        lower_pending=_number(told, "lo"),
+    )
 
 
 def _peer_device(volume: int, state: str, told: Mapping[str, str], size: int) -> PeerDevice:
@@ -194,9 +214,14 @@ def _peer_device(volume: int, state: str, told: Mapping[str, str], size: int) ->
     behind = _number(told, "oos")
     in_sync = 100.0 * max(0, size - behind) / size if size else 100.0 * (not behind)
     return PeerDevice(
-        volume=volume, peer_disk_state=state, percent_in_sync=round(in_sync, 2), received=_number(told, "nr"), sent=_number(told, "ns"),
-        pending=_number(told, "pe"), unacked=_number(told, "ua"),
-    )  # fmt: skip
+        volume=volume,
+        peer_disk_state=state,
+        percent_in_sync=round(in_sync, 2),
+        received=_number(told, "nr"),
+        sent=_number(told, "ns"),
+        pending=_number(told, "pe"),
+        unacked=_number(told, "ua"),
+    )
 
 
 def _kib(root: Path, minor: int) -> int:

@@ -34,16 +34,22 @@ SYNCED = _of("configuration_synced", "Whether this node has the current state of
 WARNINGS = _of("warnings", "How many warnings `crm_mon` shows at the top")
 WAITING = _of("waiting", "1 while the cluster waits for something. Otherwise there is no row", "code")
 STORE_CLOSED = _of(
-    "store_closed", "1 while the store of a node accepts no changes until somebody does something. Otherwise there is no row", "node",
+    "store_closed",
+    "1 while the store of a node accepts no changes until somebody does something. Otherwise there is no row",
+    "node",
     "reason",
-)  # fmt: skip
+)
 STORE_KEYS = _of(
-    "store_keys_won", "Keys that programs of the node have won in the store, as a primary does. Without any there is no row", "node"
+    "store_keys_won",
+    "Keys that programs of the node have won in the store, as a primary does. Without any there is no row",
+    "node",
 )
 LINK_UP = _of("link_up", "Whether heartbeats of the peer arrive over the link", "peer", "link", "kind")
 ARBITER_GRANTED = _of("arbiter_granted", "Whether the arbiter decides for this side at present", "arbiter", "kind")
 ARBITER_SILENT = _of("arbiter_silent", "Whether the arbiter does not answer", "arbiter", "kind")
-QUESTION_OPEN = _of("question_open", "1 while a question waits for a person's decision. Otherwise there is no row", "question", "node")
+QUESTION_OPEN = _of(
+    "question_open", "1 while a question waits for a person's decision. Otherwise there is no row", "question", "node"
+)
 FENCING = _of("fencing", "Whether the last fencing of the node is in this state", "target", "state")
 FENCED_AT = _of("fencing_last_time_seconds", "When the last fencing of the node began, in Unix time", "target")
 RESOURCE_UP = _of(
@@ -54,8 +60,10 @@ RESOURCE_UP = _of(
 VERDICT = _of(
     "verdict",
     "What there is to say of the cluster, as `quorate explain` says it. The value is the place: 1 is the most important",
-    "code", "level", "text",
-)  # fmt: skip
+    "code",
+    "level",
+    "text",
+)
 RESOURCE_UNDER_WAY = _of(
     "resource_under_way",
     "Whether the cluster starts, stops or moves the service, and nothing has failed yet. Services that are disabled or unmanaged have no "
@@ -67,7 +75,10 @@ RESOURCE_UNDER_WAY = _of(
 NODE_MEMORY = _of("node_memory_bytes", "Memory of the node", "node")
 NODE_NEEDED = _of("node_memory_needed_bytes", "Memory of the node that cannot be freed without swapping", "node")
 RESOURCE_MEMORY = _of(
-    "resource_memory_bytes", "Memory of the service on the node that cannot be freed without swapping", "node", "resource"
+    "resource_memory_bytes",
+    "Memory of the service on the node that cannot be freed without swapping",
+    "node",
+    "resource",
 )
 RESOURCE_PROCESSORS = _of(
     "resource_processors", "Processors that the service keeps busy on the node, over some minutes", "node", "resource"
@@ -91,7 +102,9 @@ def fill(sheet: Sheet, reply: StatusReply, status: ClusterStatus | None) -> None
         sheet.put(WAITING, 1, cluster=cluster, code=reason.code)
     for said in reply.sentences:
         if said.code == "manager.store-closed" and isinstance(why := said.fields["why"], Sentence):
-            sheet.put(STORE_CLOSED, 1, cluster=cluster, node=str(said.fields["node"]), reason=why.code.partition(".")[2])
+            sheet.put(
+                STORE_CLOSED, 1, cluster=cluster, node=str(said.fields["node"]), reason=why.code.partition(".")[2]
+            )
     for name, won in reply.won:
         if won.keys:
             sheet.put(STORE_KEYS, won.keys, cluster=cluster, node=name)
@@ -126,11 +139,12 @@ def fill_resources(sheet: Sheet, cluster: str, status: ClusterStatus) -> None:
     for rsc in status.ws.resources:
         if rsc.managed and not (rsc.maintenance or rsc.removed or is_disabled(rsc)):
             sheet.put(RESOURCE_UP, serves(rsc), cluster=cluster, resource=rsc.id)
-            is_first = state_of(rsc, failures) in UNDER_WAY and not any(part.history_id in failures for part in primitives(rsc))
+            is_first = state_of(rsc, failures) in UNDER_WAY and not any(
+                part.history_id in failures for part in primitives(rsc)
+            )
             sheet.put(RESOURCE_UNDER_WAY, is_first, cluster=cluster, resource=rsc.id)
 
 
-# ---- storage sets ----------------------------------------------------------------------------------------------------
 # Metrics of storage sets: what `quorate storage status` says. What nobody knows at present has no row.
 
 
@@ -138,9 +152,17 @@ def _of_set(name: str, text: str, *labels: str) -> Family:
     return Family(name=f"quorate_storage_{name}", text=text, labels=("cluster", "set", *labels))
 
 
-AT_HOME = _of_set("at_home", "Whether the storage set runs on its home controller. A set that does not run has no row", "node")
-WHOLE = _of_set("whole", "Whether the storage set has all its disks and both copies of its write cache, and copies no disk")
-PROBLEM = _of_set("problem", "1 while the storage set is not whole. `text` says what it lacks, until when, and what it cannot bear", "text")
+AT_HOME = _of_set(
+    "at_home", "Whether the storage set runs on its home controller. A set that does not run has no row", "node"
+)
+WHOLE = _of_set(
+    "whole", "Whether the storage set has all its disks and both copies of its write cache, and copies no disk"
+)
+PROBLEM = _of_set(
+    "problem",
+    "1 while the storage set is not whole. `text` says what it lacks, until when, and what it cannot bear",
+    "text",
+)
 VOLUME_UP = _of_set("volume_up", "Whether clients reach the volume, by iSCSI or NFS", "volume")
 WRITE_BACK = _of_set("write_back", "Whether the write cache of the storage set is on")
 

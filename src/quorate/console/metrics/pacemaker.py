@@ -27,26 +27,42 @@ from .sheet import Family, Sheet
 
 INFINITY = 1_000_000  # Pacemaker's
 
-NODES = Family(name="ha_cluster_pacemaker_nodes", labels=("node", "type", "status"),
-               text="Whether the node is in this status")  # fmt: skip
-NODE_ATTRIBUTES = Family(name="ha_cluster_pacemaker_node_attributes", labels=("node", "name", "value"),
-                         text="An attribute of a node that is online. Always 1")  # fmt: skip
-RESOURCES = Family(name="ha_cluster_pacemaker_resources",
-                   labels=("node", "resource", "role", "managed", "status", "agent", "group", "clone"),
-                   text="Whether the resource is in this status on the node. Without a node: it is stopped")  # fmt: skip
+NODES = Family(
+    name="ha_cluster_pacemaker_nodes", labels=("node", "type", "status"), text="Whether the node is in this status"
+)
+NODE_ATTRIBUTES = Family(
+    name="ha_cluster_pacemaker_node_attributes",
+    labels=("node", "name", "value"),
+    text="An attribute of a node that is online. Always 1",
+)
+RESOURCES = Family(
+    name="ha_cluster_pacemaker_resources",
+    labels=("node", "resource", "role", "managed", "status", "agent", "group", "clone"),
+    text="Whether the resource is in this status on the node. Without a node: it is stopped",
+)
 STONITH_ENABLED = Family(name="ha_cluster_pacemaker_stonith_enabled", text="Whether lost nodes are fenced")
 MAINTENANCE = Family(
     name="ha_cluster_pacemaker_maintenance_mode_enabled", text="Whether the whole cluster is in maintenance mode"
 )
-FAIL_COUNT = Family(name="ha_cluster_pacemaker_fail_count", labels=("node", "resource"), kind="untyped",
-                    text="How often the resource has failed on the node")  # fmt: skip
-MIGRATION_THRESHOLD = Family(name="ha_cluster_pacemaker_migration_threshold", labels=("node", "resource"),
-                             text="Number of failures after which the resource leaves the node")  # fmt: skip
+FAIL_COUNT = Family(
+    name="ha_cluster_pacemaker_fail_count",
+    labels=("node", "resource"),
+    kind="untyped",
+    text="How often the resource has failed on the node",
+)
+MIGRATION_THRESHOLD = Family(
+    name="ha_cluster_pacemaker_migration_threshold",
+    labels=("node", "resource"),
+    text="Number of failures after which the resource leaves the node",
+)
 LAST_CHANGE = Family(
     name="ha_cluster_pacemaker_config_last_change", text="When the configuration was last changed, in Unix time"
 )
-CONSTRAINTS = Family(name="ha_cluster_pacemaker_location_constraints", labels=("constraint", "node", "resource", "role"),
-                     text="Score of a location constraint")  # fmt: skip
+CONSTRAINTS = Family(
+    name="ha_cluster_pacemaker_location_constraints",
+    labels=("constraint", "node", "resource", "role"),
+    text="Score of a location constraint",
+)
 
 
 def fill(sheet: Sheet, status: ClusterStatus) -> None:
@@ -112,10 +128,17 @@ def _primitive(sheet: Sheet, rsc: Resource, group: str, clone: str) -> None:
     for node in [each.name for each in rsc.running_on] or [""]:
         for state, holds in states.items():
             sheet.put(
-                RESOURCES, bool(holds),
-                node=node, resource=display_id(rsc), role=shown_state(rsc).lower(), managed="true" if rsc.managed else "false",
-                status=state, agent=rsc.agent, group=group, clone=clone,
-            )  # fmt: skip
+                RESOURCES,
+                bool(holds),
+                node=node,
+                resource=display_id(rsc),
+                role=shown_state(rsc).lower(),
+                managed="true" if rsc.managed else "false",
+                status=state,
+                agent=rsc.agent,
+                group=group,
+                clone=clone,
+            )
 
 
 def _histories(sheet: Sheet, status: ClusterStatus) -> None:

@@ -1,4 +1,5 @@
-"""The metrics of votes and rings, under Corosync's names whichever engine carries the heartbeats, and of quorum disks, under SBD's names.
+"""The metrics of votes and rings, under Corosync's names whichever engine carries the heartbeats, and
+of quorum disks, under SBD's names.
 """
 
 from __future__ import annotations
@@ -10,17 +11,23 @@ from quorate.model.settings import SerialLink, Settings
 
 from .sheet import Family, Sheet
 
-# ---- votes and rings -------------------------------------------------------------------------------------------------
-
-
 QUORATE = Family(name="ha_cluster_corosync_quorate", text="Whether this node has quorum")
-RINGS = Family(name="ha_cluster_corosync_rings", labels=("ring_id", "node_id", "number", "address"),
-               text="Whether the heartbeat link works to every node that is up. 0 means that it is faulty")  # fmt: skip
+RINGS = Family(
+    name="ha_cluster_corosync_rings",
+    labels=("ring_id", "node_id", "number", "address"),
+    text="Whether the heartbeat link works to every node that is up. 0 means that it is faulty",
+)
 RING_ERRORS = Family(name="ha_cluster_corosync_ring_errors", text="How many heartbeat links are faulty")
-MEMBER_VOTES = Family(name="ha_cluster_corosync_member_votes", labels=("node_id", "node", "local"),
-                      text="Votes of each node that this node sees")  # fmt: skip
-QUORUM_VOTES = Family(name="ha_cluster_corosync_quorum_votes", labels=("type",),
-                      text="Votes that are expected, present and needed, including the votes of arbiters")  # fmt: skip
+MEMBER_VOTES = Family(
+    name="ha_cluster_corosync_member_votes",
+    labels=("node_id", "node", "local"),
+    text="Votes of each node that this node sees",
+)
+QUORUM_VOTES = Family(
+    name="ha_cluster_corosync_quorum_votes",
+    labels=("type",),
+    text="Votes that are expected, present and needed, including the votes of arbiters",
+)
 
 
 def fill_votes_and_rings(sheet: Sheet, reply: StatusReply, settings: Settings | None) -> None:
@@ -59,9 +66,13 @@ def _rings(sheet: Sheet, reply: StatusReply, settings: Settings | None) -> None:
     addresses = _addresses(reply, settings)
     for number, (name, address) in enumerate(addresses.items()):
         sheet.put(
-            RINGS, name not in faulty,
-            ring_id=f"{coordinator:x}.{counter:x}", node_id=str(reply.node_id), number=str(number), address=address,
-        )  # fmt: skip
+            RINGS,
+            name not in faulty,
+            ring_id=f"{coordinator:x}.{counter:x}",
+            node_id=str(reply.node_id),
+            number=str(number),
+            address=address,
+        )
     sheet.put(RING_ERRORS, len(faulty & addresses.keys()))
 
 
@@ -75,13 +86,16 @@ def _addresses(reply: StatusReply, settings: Settings | None) -> dict[str, str]:
     }
 
 
-# ---- quorum disks ----------------------------------------------------------------------------------------------------
-
-
-DEVICES = Family(name="ha_cluster_sbd_devices", labels=("device", "status"),
-                 text="The device of a quorum disk. unhealthy means that it is missing or does not answer. Always 1")  # fmt: skip
-TIMEOUTS = Family(name="ha_cluster_sbd_timeouts", labels=("device", "type"),
-                  text="Seconds until the watchdog resets the node, and until a node that was ordered to end counts as off")  # fmt: skip
+DEVICES = Family(
+    name="ha_cluster_sbd_devices",
+    labels=("device", "status"),
+    text="The device of a quorum disk. unhealthy means that it is missing or does not answer. Always 1",
+)
+TIMEOUTS = Family(
+    name="ha_cluster_sbd_timeouts",
+    labels=("device", "type"),
+    text="Seconds until the watchdog resets the node, and until a node that was ordered to end counts as off",
+)
 
 
 def fill_disks(sheet: Sheet, settings: Settings, reply: StatusReply | None, missing: frozenset[str]) -> None:

@@ -56,7 +56,9 @@ class _Metrics:
 
     async def _make(self) -> bytes:
         durations: dict[str, float] = {}
-        reply = await _timed(_or_none(asyncio.wait_for(self._cluster.reply(), ANSWER_SECONDS)), durations, "corosync", "pacemaker")
+        reply = await _timed(
+            _or_none(asyncio.wait_for(self._cluster.reply(), ANSWER_SECONDS)), durations, "corosync", "pacemaker"
+        )
         drbd = await _timed(read_drbd(), durations, "drbd")
         settings = self._settings = _read_settings() or self._settings
         missing = _missing_devices(settings)
@@ -84,7 +86,6 @@ async def _timed(asked: Awaitable[T], durations: dict[str, float], *collectors: 
     return found
 
 
-# ---- this machine ----------------------------------------------------------------------------------------------------
 # What this node knows by itself, also while the cluster is down: quorate.toml, devices, DRBD. Nothing here needs root rights.
 
 

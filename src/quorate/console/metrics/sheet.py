@@ -46,14 +46,15 @@ class Sheet:
             yield f"# HELP {family.name} {_escaped(family.text)}\n# TYPE {family.name} {family.kind}\n"
             for values, value in sorted(self._rows[family].items()):
                 labels = ",".join(
-                    f'{name}="{_escaped(text, also_quotes=True)}"' for name, text in sorted(zip(family.labels, values, strict=True))
-                )  # fmt: skip
+                    f'{name}="{_escaped(text, also_quotes=True)}"'
+                    for name, text in sorted(zip(family.labels, values, strict=True))
+                )
                 yield f"{family.name}{'{' + labels + '}' if labels else ''} {_number(value)}\n"
 
 
 def _escaped(text: str, *, also_quotes: bool = False) -> str:
     text = text.replace("\\", r"\\").replace("\n", r"\n")
-    return text.replace('"', r'\"') if also_quotes else text
+    return text.replace('"', r"\"") if also_quotes else text
 
 
 def _number(value: float) -> str:

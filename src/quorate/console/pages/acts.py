@@ -1,4 +1,5 @@
-"""The pages on which a visitor acts, or decides on a staged change. A page shows what would follow; its form does exactly that, or nothing.
+"""The pages on which a visitor acts, or decides on a staged change. A page shows what would follow; its
+form does exactly that, or nothing.
 """
 
 from __future__ import annotations
@@ -31,9 +32,6 @@ from .document import PageView, back, button, document, hidden_fields
 from .language import Words
 from .marks import picture
 
-# ---- an act in a form ------------------------------------------------------------------------------------------------
-
-
 _TYPED = ("fence", "confirm")  # acts that want a word typed; the address of their first page has none
 
 
@@ -47,7 +45,6 @@ def read_act(kind: str, fields: Mapping[str, str]) -> Act:
     return act
 
 
-# ---- names of acts ---------------------------------------------------------------------------------------------------
 # What an act is called, and what a person who has never done it should know.
 
 
@@ -138,7 +135,6 @@ def page_of(act: Act) -> str:
     return paths.resource(resource) if resource else paths.node(node) if node else "/"
 
 
-# ---- effects ---------------------------------------------------------------------------------------------------------
 # What would follow from an act or a staged change: the important first, each step and each line of the configuration on demand.
 
 
@@ -197,9 +193,6 @@ def _particulars(view: PageView, found: Effects) -> list[Element]:
     return shown
 
 
-# ---- the page before an act ------------------------------------------------------------------------------------------
-
-
 MINUTES = (0, 60, 480)  # how long a move may bind; 0: until somebody takes it back
 
 
@@ -243,9 +236,7 @@ def ask(view: PageView, act: Act, found: Effects, refused: Refused | None = None
 def _refusal_note(view: PageView, refused: Refused) -> Element:
     words = view.words
     text: Child = (
-        words("pages.overtaken")
-        if refused.status == 412
-        else [words("pages.not-done"), " ", words.text(refused.text)]
+        words("pages.overtaken") if refused.status == 412 else [words("pages.not-done"), " ", words.text(refused.text)]
     )
     return element("p", picture("warning"), element("span", text), class_="note warning", role="alert")
 
@@ -291,9 +282,6 @@ def _how_long(view: PageView, act: Move) -> Element:
     return element(
         "p", element("span", words("pages.keep-there" if act.node else "pages.keep-away")), choices, class_="either"
     )
-
-
-# ---- the page of a staged change -------------------------------------------------------------------------------------
 
 
 COMMIT, DROP = "commit", "drop"
@@ -342,7 +330,6 @@ def _form(view: PageView, found: Change) -> Element:
     )
 
 
-# ---- maintenance from above ------------------------------------------------------------------------------------------
 # Maintenance that comes from above: it does not end for one service or node alone, so the page offers to end it where it began.
 
 
@@ -350,7 +337,10 @@ def maintenance_above(status: Status, nodes: Collection[str] = ()) -> Maintenanc
     """What ends it. `nodes`: where the service is."""
     if status.is_maintenance:
         return Maintenance(on=False)
-    return next((Maintenance(node=node.name, on=False) for node in status.nodes if node.is_maintenance and node.name in nodes), None)
+    return next(
+        (Maintenance(node=node.name, on=False) for node in status.nodes if node.is_maintenance and node.name in nodes),
+        None,
+    )
 
 
 def maintenance_explained(view: PageView, act: Maintenance) -> Element:

@@ -138,9 +138,6 @@ def _picture_of_quorate() -> Element:
     )
 
 
-# ---- parts that several pages have -----------------------------------------------------------------------------------
-
-
 def section(title: Child, *content: Child, name: str, class_: str = "") -> Element:
     return element("section", element("h2", title, id=name), *content, aria_labelledby=name, class_=class_ or None)
 
@@ -174,7 +171,6 @@ def button(text: Child, href: str, kind: str = "") -> Element:
     return element("a", text, href=href, class_=f"button {kind}".strip())
 
 
-# ---- the page of a refusal -------------------------------------------------------------------------------------------
 # The page for what was refused, or does not exist.
 
 

@@ -19,9 +19,17 @@ from .marks import picture
 from .overview import questions
 
 PICTURES: Mapping[str, Picture] = {
-    "lost": "error", "fencing": "warning", "fenced": "off", "failure": "error", "stop": "off", "start": "ok", "promote": "ok",
-    "demote": "off", "return": "ok", "decision": "notice",
-}  # fmt: skip
+    "lost": "error",
+    "fencing": "warning",
+    "fenced": "off",
+    "failure": "error",
+    "stop": "off",
+    "start": "ok",
+    "promote": "ok",
+    "demote": "off",
+    "return": "ok",
+    "decision": "notice",
+}
 
 
 def incident(view: PageView, found: TimeLine) -> Element:
@@ -70,7 +78,6 @@ def _events(view: PageView, marks: Sequence[Mark]) -> list[Element]:
     ]
 
 
-# ---- the time line ---------------------------------------------------------------------------------------------------
 # The time line: a lane for each node, in it a bar for each service that ran there, and numbers where something happened.
 # Each row is a picture as wide as the page leaves, with places in per cent: so letters keep their size on a telephone.
 
@@ -218,7 +225,13 @@ def _axis(span: Span) -> Element:
     step = next((step for step in STEPS_S if step >= least), int(least))
     form = "%H:%M:%S" if step < 60 else "%H:%M" if step < DAY_S else "%m-%d"
     texts = [
-        element("text", time.strftime(form, time.localtime(in_calendar(at))), x=f"{span.place(at)}%", y=16, text_anchor="middle")
+        element(
+            "text",
+            time.strftime(form, time.localtime(in_calendar(at))),
+            x=f"{span.place(at)}%",
+            y=16,
+            text_anchor="middle",
+        )
         for at in _ticks(span, step)
     ]
     return element("svg", texts, class_="axis", width="100%", height=22, aria_hidden="true")

@@ -16,9 +16,21 @@ from ..web.page import ENGLISH, TAGS
 
 _DAY = 86_400
 _PARTS = (
-    "pages", "cluster", "effects", "doctor", "manager", "reasons", "refusals", "settings", "why", "proving", "devices", "answers",
-    "configuration", "promise",
-)  # fmt: skip
+    "pages",
+    "cluster",
+    "effects",
+    "doctor",
+    "manager",
+    "reasons",
+    "refusals",
+    "settings",
+    "why",
+    "proving",
+    "devices",
+    "answers",
+    "configuration",
+    "promise",
+)
 
 
 class Words(msgspec.Struct, frozen=True):
@@ -58,7 +70,9 @@ class Words(msgspec.Struct, frozen=True):
         return time.strftime("%H:%M:%S" if then[:3] == now[:3] else "%Y-%m-%d %H:%M", then)
 
     def time(self, at: int) -> Element:
-        return element("time", self.moment(at), datetime=time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(in_calendar(at))))
+        return element(
+            "time", self.moment(at), datetime=time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(in_calendar(at)))
+        )
 
     def span(self, seconds: float) -> str:
         if not seconds:

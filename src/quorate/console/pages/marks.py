@@ -11,9 +11,6 @@ from ..values import Arbiter, Failure, Level, Node, Resource, Text
 from ..web.elements import Child, Element, element
 from .language import Words
 
-# ---- pictures --------------------------------------------------------------------------------------------------------
-
-
 Mark = Literal["ok", "notice", "warning", "error", "busy", "off"]
 
 _CIRCLE = "M10 1a9 9 0 1 0 0 18a9 9 0 1 0 0-18z"
@@ -27,9 +24,16 @@ _SHAPES: Mapping[Mark, str] = {
     "off": _RING,
 }
 OF_RESOURCE: Mapping[str, Mark] = {
-    "running": "ok", "partly": "warning", "starting": "busy", "stopping": "busy", "stopped": "error", "disabled": "off",
-    "failed": "error", "blocked": "error", "unknown": "warning",
-}  # fmt: skip
+    "running": "ok",
+    "partly": "warning",
+    "starting": "busy",
+    "stopping": "busy",
+    "stopped": "error",
+    "disabled": "off",
+    "failed": "error",
+    "blocked": "error",
+    "unknown": "warning",
+}
 OF_NODE: Mapping[str, Mark] = {"online": "ok", "joining": "busy", "absent": "error", "fencing": "error", "off": "off"}
 OF_ARBITER: Mapping[str, Mark] = {
     "granted": "ok",
@@ -66,9 +70,6 @@ def of_resource(resource: Resource) -> Mark:
 
 def _has_failed(resource: Resource) -> bool:
     return bool(resource.failures) or any(map(_has_failed, resource.children))
-
-
-# ---- words -----------------------------------------------------------------------------------------------------------
 
 
 _RESOURCES: Mapping[str, str] = {

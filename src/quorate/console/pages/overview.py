@@ -34,7 +34,9 @@ def overview(view: PageView) -> Element:
         "section",
         picture(status.verdict.level),
         element("h1", words.text(status.verdict)),
-        element("p", element("code", status.verdict.command), class_="note") if _is_last(status.verdict, status.notes) else None,
+        element("p", element("code", status.verdict.command), class_="note")
+        if _is_last(status.verdict, status.notes)
+        else None,
         [_note(view, note) for note in status.notes if not _asks(view, note)],
         _going_on(view),
         class_=f"verdict {status.verdict.level}",
@@ -62,7 +64,9 @@ def _asks(view: PageView, note: Text) -> bool:
 def _is_last(text: Text, notes: Sequence[Text]) -> bool:
     """Whether its command stands with it: not where a later note has the same one, and says before it when it helps."""
     later = notes[notes.index(text) + 1 :] if text in notes else notes
-    return bool(text.command) and not any(text.command == note.command or f"`{text.command}`" in note.text for note in later)
+    return bool(text.command) and not any(
+        text.command == note.command or f"`{text.command}`" in note.text for note in later
+    )
 
 
 def _note(view: PageView, note: Text) -> Element:
@@ -84,7 +88,6 @@ def _whole(view: PageView) -> Element | None:
     return element("p", proof, button(text, paths.act(Maintenance(on=on))), class_="choices end")
 
 
-# ---- questions -------------------------------------------------------------------------------------------------------
 # What only a person can decide. Each answer leads to the page that shows what would follow from it.
 
 
@@ -122,7 +125,6 @@ def _until(view: PageView, until: int) -> Element:
     return element("p", words("pages.time-left", left=left, until=words.moment(until)), class_="soft")
 
 
-# ---- services --------------------------------------------------------------------------------------------------------
 # What the cluster runs. What needs a person stands first; of many that are well only some are shown before somebody asks for all.
 
 
@@ -174,7 +176,6 @@ def service(view: PageView, resource: Resource) -> Element:
     )
 
 
-# ---- nodes -----------------------------------------------------------------------------------------------------------
 # The nodes: a picture with their links where there is room for it, else a list. And the arbiters.
 
 
@@ -197,11 +198,13 @@ def nodes(view: PageView) -> Element:
                 "details",
                 element("summary", words("pages.more-nodes", count=len(rest))),
                 element("ul", [_node(view, each) for each in rest], class_="rows"),
-            ) if rest else None,
+            )
+            if rest
+            else None,
             class_="narrow" if drawn else None,
         ),
         name="nodes",
-    )  # fmt: skip
+    )
 
 
 def mark_of(node: Node) -> Mark:
@@ -232,11 +235,13 @@ def arbiters(view: PageView) -> Element | None:
     found = view.status.arbiters
     if not found:
         return None
-    rows = [row(OF_ARBITER[each.state], each.name, arbiter_in_words(view.words, each), _said_of(view, each)) for each in found]
+    rows = [
+        row(OF_ARBITER[each.state], each.name, arbiter_in_words(view.words, each), _said_of(view, each))
+        for each in found
+    ]
     return section(view.words("pages.arbiters"), element("ul", rows, class_="rows"), name="arbiters")
 
 
-# ---- the drawing of the nodes ----------------------------------------------------------------------------------------
 # The nodes and the links from the one that answers: it stands on the left, the others on the right, a line for each link.
 
 
@@ -323,7 +328,6 @@ def cut(text: str, letters: int) -> str:
     return text
 
 
-# ---- incidents -------------------------------------------------------------------------------------------------------
 # What went wrong. As long as it is not over it stands in the verdict; afterwards it is history, at the end of the page.
 
 

@@ -12,13 +12,23 @@ from .language import Words
 from .marks import Mark, picture
 
 _MARKS: Mapping[str, Mark] = {
-    "unsafe": "error", "all-down": "error", "stays-down": "error", "at-risk": "warning", "outage": "notice", "survives": "ok",
+    "unsafe": "error",
+    "all-down": "error",
+    "stays-down": "error",
+    "at-risk": "warning",
+    "outage": "notice",
+    "survives": "ok",
     "not-played": "off",
-}  # fmt: skip
+}
 _ENDS: Mapping[str, str] = {
-    "unsafe": "pages.end-unsafe", "all-down": "pages.end-all-down", "stays-down": "pages.end-stays-down", "at-risk": "pages.end-at-risk",
-    "outage": "pages.end-outage", "survives": "pages.end-survives", "not-played": "pages.end-not-played",
-}  # fmt: skip
+    "unsafe": "pages.end-unsafe",
+    "all-down": "pages.end-all-down",
+    "stays-down": "pages.end-stays-down",
+    "at-risk": "pages.end-at-risk",
+    "outage": "pages.end-outage",
+    "survives": "pages.end-survives",
+    "not-played": "pages.end-not-played",
+}
 GRAVE = ("unsafe", "all-down", "stays-down")
 NAMED_MAX = 3  # faults in a headline
 
@@ -30,7 +40,13 @@ def proof(view: PageView, change: str, found: Proof | None) -> Element:
         view,
         words("pages.proof"),
         back(words, paths.change(change), words("pages.back")) if change else back(words, "/"),
-        element("section", picture(_mark(found)), element("h1", headline(words, found)), _below(words, found), class_="verdict plain"),
+        element(
+            "section",
+            picture(_mark(found)),
+            element("h1", headline(words, found)),
+            _below(words, found),
+            class_="verdict plain",
+        ),
         _form(view, change, found) if view.may_act and (found is None or found.state != "running") else None,
         _faults(view, found) if found is not None and found.state == "done" else None,
     )
@@ -42,10 +58,16 @@ def headline(words: Words, found: Proof | None) -> str:
         return words("pages.proof")
     if bad := sum(_is_bad(found, each) for each in found.faults):
         return words("pages.proof-worse" if found.change else "pages.proof-grave", count=bad)
-    if unknown := [words.plain(Text(text=each.text, said=each.said)) for each in found.faults if each.verdict == "not-played"]:
-        return words("pages.proof-without", names=", ".join([*unknown[:NAMED_MAX], *(["..."] if unknown[NAMED_MAX:] else [])]))
+    if unknown := [
+        words.plain(Text(text=each.text, said=each.said)) for each in found.faults if each.verdict == "not-played"
+    ]:
+        return words(
+            "pages.proof-without", names=", ".join([*unknown[:NAMED_MAX], *(["..."] if unknown[NAMED_MAX:] else [])])
+        )
     if found.change:
-        return words("pages.proof-better" if any(each.change == "better" for each in found.faults) else "pages.proof-same")
+        return words(
+            "pages.proof-better" if any(each.change == "better" for each in found.faults) else "pages.proof-same"
+        )
     return words("pages.proof-good")
 
 
@@ -56,7 +78,9 @@ def _is_bad(found: Proof, fault: Fault) -> bool:
 def _mark(found: Proof | None) -> Mark:
     if found is None or found.state != "done":
         return "notice" if found is None else "busy" if found.state == "running" else "warning"
-    is_weak = bool(found.powerless) or any(_is_bad(found, each) or each.verdict == "not-played" for each in found.faults)
+    is_weak = bool(found.powerless) or any(
+        _is_bad(found, each) or each.verdict == "not-played" for each in found.faults
+    )
     return "warning" if is_weak else "ok"
 
 
@@ -84,7 +108,11 @@ def _form(view: PageView, change: str, found: Proof | None) -> Element:
     return element(
         "form",
         hidden_fields({"change": change, **view.hidden}),
-        element("p", element("button", text, type="submit", class_="button main" if found is None else "button"), class_="choices"),
+        element(
+            "p",
+            element("button", text, type="submit", class_="button main" if found is None else "button"),
+            class_="choices",
+        ),
         method="post",
         action=paths.proof(),
     )
@@ -92,12 +120,25 @@ def _form(view: PageView, change: str, found: Proof | None) -> Element:
 
 def _faults(view: PageView, found: Proof) -> list[Element]:
     order = list(_MARKS)
-    faults = sorted(found.faults, key=lambda each: (each.change != "worse", not each.change, order.index(each.verdict), -each.seconds))
-    first = [each for each in faults if each.change or (not found.change and each.verdict not in ("survives", "not-played"))]
+    faults = sorted(
+        found.faults,
+        key=lambda each: (each.change != "worse", not each.change, order.index(each.verdict), -each.seconds),
+    )
+    first = [
+        each for each in faults if each.change or (not found.change and each.verdict not in ("survives", "not-played"))
+    ]
     rest = [each for each in faults if each not in first]
     return [
         *([section(view.words("pages.faults"), _list(view, first), name="faults")] if first else []),
-        *([element("details", element("summary", view.words("pages.more-faults", count=len(rest))), _list(view, rest))] if rest else []),
+        *(
+            [
+                element(
+                    "details", element("summary", view.words("pages.more-faults", count=len(rest))), _list(view, rest)
+                )
+            ]
+            if rest
+            else []
+        ),
     ]
 
 

@@ -89,9 +89,6 @@ def _may_act(view: PageView, found: Resource) -> bool:
     return view.may_act and ":" not in found.id
 
 
-# ---- failures --------------------------------------------------------------------------------------------------------
-
-
 def _all_failures(found: Resource) -> Iterator[Failure]:
     yield from found.failures
     for child in found.children:
@@ -119,9 +116,6 @@ def _failures(view: PageView, found: Resource) -> Element | None:
         element("p", clean, class_="choices") if _may_act(view, found) else None,
         name="failures",
     )
-
-
-# ---- where -----------------------------------------------------------------------------------------------------------
 
 
 def _places(view: PageView, found: Resource, why: Why) -> Element | None:
@@ -179,7 +173,6 @@ def _inside(view: PageView, found: Resource) -> Element | None:
     )
 
 
-# ---- reasons ---------------------------------------------------------------------------------------------------------
 # Why a resource may run on a node, or not, in words for a person who does not know the configuration.
 # A kind of reason that is not here, or whose particulars only its own sentence has, is shown as `quorate explain` says it.
 
@@ -225,9 +218,6 @@ def reason(words: Words, found: Reason) -> Child:
     if not code:
         return words.text(found.text)
     return words(code, subject=found.subject, resource=found.resource, node=found.node)
-
-
-# ---- what can be done ------------------------------------------------------------------------------------------------
 
 
 def _acts(view: PageView, found: Resource) -> Element | None:

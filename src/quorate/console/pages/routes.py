@@ -29,7 +29,6 @@ from .overview import overview
 from .proof import of_change, proof
 from .resource import resource
 
-# ---- receipts --------------------------------------------------------------------------------------------------------
 # What the cluster has answered to the last acts. The browser is sent on after an act, so that loading the page again repeats nothing; the
 # answer waits here for the page where it arrives.
 
@@ -52,9 +51,6 @@ class Receipts:
     def find(self, who: Visitor, name: str) -> Done | None:
         asked, done = self._kept.get(name, (None, None))
         return done if asked == who else None
-
-
-# ---- routes ----------------------------------------------------------------------------------------------------------
 
 
 Handler = Callable[[Request, Visitor], Awaitable[Response]]
@@ -124,11 +120,17 @@ class _Pages:
                 raise
             questions = ()
         return Status(
-            cluster="", node="", version=__version__, at=wall(), etag="", verdict=Text(text=""), is_quorate=False, votes=0,
-            expected_votes=0, questions=questions,
-        )  # fmt: skip
-
-    # ---- what is only shown
+            cluster="",
+            node="",
+            version=__version__,
+            at=wall(),
+            etag="",
+            verdict=Text(text=""),
+            is_quorate=False,
+            votes=0,
+            expected_votes=0,
+            questions=questions,
+        )
 
     async def overview(self, request: Request, who: Visitor) -> Response:
         if who.incident:
@@ -149,9 +151,9 @@ class _Pages:
         except Refused as refused:
             if refused.status != 404 or view.done is None:
                 raise
-            return _page(document(view, view.words("pages.incident"), element("p", view.words("pages.forgotten")), follows=False))
-
-    # ---- acts
+            return _page(
+                document(view, view.words("pages.incident"), element("p", view.words("pages.forgotten")), follows=False)
+            )
 
     async def ask(self, request: Request, who: Visitor) -> Response:
         act = read_act(request.path_params["act"], request.query_params)
@@ -192,8 +194,6 @@ class _Pages:
             view = await self._view(request, who)
             return _page(change(view, await self._cluster.change(who, name), refused), refused.status)
         return self._sent_on(who, done, "/")
-
-    # ---- the proof
 
     async def proof(self, request: Request, who: Visitor) -> Response:
         name = request.query_params.get("change", "")

@@ -33,7 +33,11 @@ _WORST = 1000
 def worked_out(task: Task) -> ProofResult:
     try:
         inputs = given(task.settings, Cib.parse(task.cib), "the configuration", is_own=True)
-        before = given(task.settings, Cib.parse(task.present), "the present configuration", is_own=True) if task.present else None
+        before = (
+            given(task.settings, Cib.parse(task.present), "the present configuration", is_own=True)
+            if task.present
+            else None
+        )
     except NothingToProve as error:
         return ProofResult(problem=" ".join(map(str, error.args)))
     proof = prove(inputs.settings, inputs.cib, jobs=1)

@@ -53,7 +53,9 @@ def cases(look: ClusterSnapshot, resources: Sequence[Resource]) -> list[Case]:
     known = facts(look.reply, look.ws)
     ran = stays(known)
     for one in reversed(account.incidents(known)):
-        if not any(map(is_trouble, one.facts)) or (one.ends is not None and look.now - one.ends // SECOND >= REMEMBERED_S):
+        if not any(map(is_trouble, one.facts)) or (
+            one.ends is not None and look.now - one.ends // SECOND >= REMEMBERED_S
+        ):
             continue
         for incident in (*_of_nodes(look, one), *_of_copies(one), *_of_failures(one)):
             if incident.id in names:
@@ -65,10 +67,14 @@ def cases(look: ClusterSnapshot, resources: Sequence[Resource]) -> list[Case]:
 
 def _incident(one: account.Incident, name: str, text: Text, node: str, resources: Iterable[str]) -> Incident:
     ended_at = None if one.ends is None else one.ends // SECOND
-    return Incident(id=name, text=text, began_at=one.begins // SECOND, ended_at=ended_at, nodes=(node,), resources=tuple(sorted(resources)))
-
-
-# ---- nodes -----------------------------------------------------------------------------------------------------------
+    return Incident(
+        id=name,
+        text=text,
+        began_at=one.begins // SECOND,
+        ended_at=ended_at,
+        nodes=(node,),
+        resources=tuple(sorted(resources)),
+    )
 
 
 def _of_nodes(look: ClusterSnapshot, one: account.Incident) -> Iterator[Incident]:
@@ -79,12 +85,20 @@ def _of_nodes(look: ClusterSnapshot, one: account.Incident) -> Iterator[Incident
         for fact in one.facts
         if fact.kind is EntryKind.LOST or fact.kind is EntryKind.FENCING
     )
-    began = {plain(fact.resource) for fact in one.facts if fact.kind is EntryKind.DONE and fact.operation in _STARTS and not fact.is_device}
+    began = {
+        plain(fact.resource)
+        for fact in one.facts
+        if fact.kind is EntryKind.DONE and fact.operation in _STARTS and not fact.is_device
+    }
     for name, boot_id in boots:
-        fences = [each for each in look.reply.fences if (each.target, each.boot_id) == (name, boot_id) and each.action != "on"]
+        fences = [
+            each for each in look.reply.fences if (each.target, each.boot_id) == (name, boot_id) and each.action != "on"
+        ]
         losses = [each for each in look.reply.losses if (each.node, each.boot_id) == (name, boot_id)]
         text = _text_of_node(name, fences, losses[-1] if losses else None)
-        yield _incident(one, _incident_id(name, boot_id), text, name, began | {each.resource for each in one.interruptions})
+        yield _incident(
+            one, _incident_id(name, boot_id), text, name, began | {each.resource for each in one.interruptions}
+        )
 
 
 def _text_of_node(name: str, fences: Sequence[FenceRecord], loss: Loss | None) -> Text:
@@ -125,14 +139,13 @@ def _of_copies(one: account.Incident) -> Iterator[Incident]:
         yield msgspec.structs.replace(found, nodes=fact.nodes)
 
 
-# ---- failures of resources -------------------------------------------------------------------------------------------
-
-
 def _of_failures(one: account.Incident) -> Iterator[Incident]:
     """Each on a node that is not itself what the incident is about."""
     lost = {fact.node for fact in one.facts if fact.kind in (EntryKind.LOST, EntryKind.FENCING)}
     down = {each.resource for each in one.down}
-    for name, node in dict.fromkeys((plain(fact.resource), fact.node) for fact in _failures(one) if fact.node not in lost):
+    for name, node in dict.fromkeys(
+        (plain(fact.resource), fact.node) for fact in _failures(one) if fact.node not in lost
+    ):
         text = told("error" if name in down else "warning", "incident-failure", resource=name, node=node)
         yield _incident(one, f"{name}-{node}", text, node, (name,))
 
@@ -148,7 +161,6 @@ def within(resources: Iterable[Resource]) -> Iterator[Resource]:
         yield from within(each.children)
 
 
-# ---- questions -------------------------------------------------------------------------------------------------------
 # Open questions, with what can be answered.
 
 
@@ -180,15 +192,19 @@ def _text(question: OpenQuestion) -> Text:
     return told("error", "takeover-refused" if is_refused else "takeover", node=question.node)
 
 
-# ---- the time line ---------------------------------------------------------------------------------------------------
 # An incident as a time line: marks on the lane of each node, and a bar for each time that a service ran somewhere.
 
 
 BEFORE_S = 120  # what ended so long before it is no part of the picture
 MarkKind = Literal["lost", "fencing", "fenced", "failure", "stop", "start", "promote", "demote", "return", "decision"]
 _MARKS: dict[str, Literal["start", "stop", "promote", "demote"]] = {
-    "start": "start", "migrate_from": "start", "stop": "stop", "migrate_to": "stop", "promote": "promote", "demote": "demote",
-}  # fmt: skip
+    "start": "start",
+    "migrate_from": "start",
+    "stop": "stop",
+    "migrate_to": "stop",
+    "promote": "promote",
+    "demote": "demote",
+}
 
 
 def timeline(look: ClusterSnapshot, case: Case) -> TimeLine:
@@ -201,9 +217,6 @@ def timeline(look: ClusterSnapshot, case: Case) -> TimeLine:
     )
 
 
-# ---- marks -----------------------------------------------------------------------------------------------------------
-
-
 def _marks(fact: Fact) -> Iterator[Mark]:
     node = fact.node
     match fact.kind:
@@ -211,14 +224,18 @@ def _marks(fact: Fact) -> Iterator[Mark]:
             yield _mark(fact, "lost", told("error", "mark-lost", node=node))
         case EntryKind.FENCING:
             cause, by = quoted(fact.reason), fact.by or say("reasons.cluster")
-            yield _mark(fact, "fencing", told("warning", "mark-fencing", by=by, node=node, action=fact.operation, cause=cause))
+            yield _mark(
+                fact, "fencing", told("warning", "mark-fencing", by=by, node=node, action=fact.operation, cause=cause)
+            )
         case EntryKind.NOT_FENCED:
             reason = quoted(fact.reason) or say("reasons.no-reason")
             yield _mark(fact, "fencing", told("error", "mark-fencing-failed", node=node, reason=reason))
         case EntryKind.FENCED if fact.is_promise_expired:
             yield _mark(fact, "fenced", told("notice", "mark-expired", node=node))
         case EntryKind.FENCED:
-            yield _mark(fact, "fenced", told("notice", "mark-fenced", node=node, device=fact.by or say("reasons.other-node")))
+            yield _mark(
+                fact, "fenced", told("notice", "mark-fenced", node=node, device=fact.by or say("reasons.other-node"))
+            )
         case EntryKind.CONFIRMED:
             yield _mark(fact, "decision", told("notice", "mark-confirmed", node=node))
         case EntryKind.WORD:
@@ -230,7 +247,9 @@ def _marks(fact: Fact) -> Iterator[Mark]:
         case EntryKind.BACK:
             yield _mark(fact, "return", told("ok", "mark-return", node=node))
         case EntryKind.FAILED:
-            text = told("error", "mark-failure", operation=fact.operation, resource=fact.resource, reason=quoted(fact.reason))
+            text = told(
+                "error", "mark-failure", operation=fact.operation, resource=fact.resource, reason=quoted(fact.reason)
+            )
             yield _mark(fact, "failure", text)
         case EntryKind.TWICE:
             yield _mark(fact, "failure", told("error", "was-twice", name=fact.resource, nodes=fact.nodes))
@@ -243,9 +262,6 @@ def _marks(fact: Fact) -> Iterator[Mark]:
 
 def _mark(fact: Fact, kind: MarkKind, text: Text) -> Mark:
     return Mark(at=fact.at // SECOND, node=fact.node, kind=kind, text=text, resource=fact.resource)
-
-
-# ---- bars ------------------------------------------------------------------------------------------------------------
 
 
 def _bars(case: Case) -> Iterator[Bar]:

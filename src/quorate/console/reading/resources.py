@@ -23,9 +23,11 @@ from .look import ClusterSnapshot, document
 from .texts import masked, of_explain, of_manager, quoted, told
 
 _KINDS: dict[ResourceVariant, Literal["primitive", "group", "clone", "bundle"]] = {
-    ResourceVariant.PRIMITIVE: "primitive", ResourceVariant.GROUP: "group", ResourceVariant.CLONE: "clone",
+    ResourceVariant.PRIMITIVE: "primitive",
+    ResourceVariant.GROUP: "group",
+    ResourceVariant.CLONE: "clone",
     ResourceVariant.BUNDLE: "bundle",
-}  # fmt: skip
+}
 SETTLED = ("running", "disabled", "stopped")  # nothing goes on, and nothing is wrong by itself
 
 
@@ -65,7 +67,11 @@ def _resource(rsc: Known, found: list[Failure], names: Collection[str]) -> Resou
     parts = list(bundle_parts(rsc)) if rsc.kind is ResourceVariant.BUNDLE else rsc.children
     children = tuple(_resource(part, found, names) for part in parts if not is_bundle_connection(part))
     name = display_id(rsc)
-    own = tuple(each for each in found if each.resource in (name, rsc.id)) if rsc.kind is ResourceVariant.PRIMITIVE else ()
+    own = (
+        tuple(each for each in found if each.resource in (name, rsc.id))
+        if rsc.kind is ResourceVariant.PRIMITIVE
+        else ()
+    )
     inner = (place for child in children for place in child.places)
     places = tuple(_places(rsc)) if rsc.kind is ResourceVariant.PRIMITIVE else tuple(dict.fromkeys(inner))
     state = state_of(rsc, names)
@@ -109,13 +115,24 @@ def _text(rsc: Known, state: State, own: tuple[Failure, ...], children: tuple[Re
     if own and state in ("failed", "blocked", "stopped"):
         last = max(own, key=lambda each: each.at or 0)
         reason = last.told or last.said or last.said_reason or last.reason
-        return told("error", "failed-there", operation=last.operation, node=last.node, nodes=(last.node,), last="", reason=reason)
+        return told(
+            "error",
+            "failed-there",
+            operation=last.operation,
+            node=last.node,
+            nodes=(last.node,),
+            last="",
+            reason=reason,
+        )
     if state == "blocked":
         return told("error", "blocked", command=f"crm resource cleanup {display_id(rsc)}")
-    return told("warning", "nowhere") if state == "stopped" and rsc.kind is ResourceVariant.PRIMITIVE and rsc.parent is None else None
+    return (
+        told("warning", "nowhere")
+        if state == "stopped" and rsc.kind is ResourceVariant.PRIMITIVE and rsc.parent is None
+        else None
+    )
 
 
-# ---- why -------------------------------------------------------------------------------------------------------------
 # Why a resource runs where it does, or does not run: what `quorate explain` finds, as values.
 
 
@@ -124,7 +141,9 @@ def why(look: ClusterSnapshot, name: str) -> Why | None:
     waiting = look.reply.waiting
     if causes.find(look.ws, name) is None:
         return None
-    if (fails := next((each for each in waiting if each.code == "scheduler"), None)) is not None:  # it would fail here, too
+    if (
+        fails := next((each for each in waiting if each.code == "scheduler"), None)
+    ) is not None:  # it would fail here, too
         return Why(resource=name, text=of_manager(fails.text, fails.said, "error"))
     done = schedule(document(look.reply).root, look.now, explained=True)
     ws = done.working_set
@@ -136,7 +155,9 @@ def why(look: ClusterSnapshot, name: str) -> Why | None:
     for view in views:
         if holds_up(view, waiting):
             view.not_running.append(causes.Because(kind="waiting", resource=view.resource))
-    against = [each for view in views for each in (*view.blocked, *view.failures, *view.not_running, *view.not_promoted)]
+    against = [
+        each for view in views for each in (*view.blocked, *view.failures, *view.not_running, *view.not_promoted)
+    ]
     return Why(
         resource=name,
         text=_answer(name, views),
@@ -149,26 +170,41 @@ def _answer(name: str, views: Sequence[causes.Explanation]) -> Text:
     here = tuple(dict.fromkeys(node for view in views for node in view.running_on))
     there = tuple(dict.fromkeys(view.node for view in views if view.node is not None and not view.not_running))
     if here and all(text.lost_how(view) for view in views if view.running_on):
-        settled = [view.node for view in views if view.node is not None and all(each.kind == "waiting" for each in view.not_running)]
+        settled = [
+            view.node
+            for view in views
+            if view.node is not None and all(each.kind == "waiting" for each in view.not_running)
+        ]
         others = tuple(dict.fromkeys(node for node in settled if node not in here))
-        return told("warning", "why-lost-moves", name=name, nodes=here, others=others) if others else (
-            told("error", "why-lost", name=name, nodes=here))
+        return (
+            told("warning", "why-lost-moves", name=name, nodes=here, others=others)
+            if others
+            else (told("error", "why-lost", name=name, nodes=here))
+        )
     if not here and not there:
         return told("error", "why-nowhere", name=name)
     if not here:
         return told("notice", "why-will-start", name=name, nodes=there)
     if set(here) == set(there):
         return told("ok", "why-stays", name=name, nodes=here)
-    return told("notice", "why-moves", name=name, nodes=here, others=there) if there else told("warning", "why-ends", name=name, nodes=here)
+    return (
+        told("notice", "why-moves", name=name, nodes=here, others=there)
+        if there
+        else told("warning", "why-ends", name=name, nodes=here)
+    )
 
 
 _ORDER = ("chosen", "possible", "forbidden", "unavailable")
 
 
 def _node(name: str, views: Sequence[causes.Explanation], found: Sequence[trials.Trial]) -> NodeReasons:
-    best = min((one for view in views for one in view.nodes if one.node == name), key=lambda one: _ORDER.index(one.verdict))
+    best = min(
+        (one for view in views for one in view.nodes if one.node == name), key=lambda one: _ORDER.index(one.verdict)
+    )
     is_here = any(view.node == name for view in views)
-    bringing = [trial for trial in found if not is_here and any(place.partition(" ")[0] == name for place in trial.places)]
+    bringing = [
+        trial for trial in found if not is_here and any(place.partition(" ")[0] == name for place in trial.places)
+    ]
     return NodeReasons(
         node=name,
         verdict=best.verdict,  # type: ignore[arg-type]  # one of the four

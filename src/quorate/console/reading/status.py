@@ -96,7 +96,6 @@ def fencing(reply: StatusReply) -> tuple[Fencing, ...]:
     )
 
 
-# ---- verdict ---------------------------------------------------------------------------------------------------------
 # How the cluster stands, as the core has it (`quorate.core.doctor.standing`), in the console's texts.
 
 
@@ -104,9 +103,10 @@ _BY_MANAGER = ("no-quorum", "stands-still", "warned")  # why: its own sentences 
 _OWN = "cluster."  # steps: others come from the manager, whose sentences are shown too
 _ANSWER = "quorate takeover"  # where a person must decide, one of the two answers alone helps nobody
 _THE_SAME = {
-    "manager.thin-quorum": "cluster.next-quorum", "manager.being-fenced": "cluster.down-fencing",
+    "manager.thin-quorum": "cluster.next-quorum",
+    "manager.being-fenced": "cluster.down-fencing",
     "manager.quorum-ignored": "cluster.quorum-ignored",
-}  # fmt: skip
+}
 
 
 def points(look: ClusterSnapshot) -> list[Text]:
@@ -137,16 +137,21 @@ def is_told(said: Sentence | None, points: Sequence[Text]) -> bool:
     """Whether one of them says the same as this sentence of the manager."""
     if said is None:
         return False
-    first = [point.said.fields.get("first") for point in points if isinstance(point.said, Sentence) and point.code == "cluster.warned"]
+    first = [
+        point.said.fields.get("first")
+        for point in points
+        if isinstance(point.said, Sentence) and point.code == "cluster.warned"
+    ]
     same = _THE_SAME.get(said.code)
-    return any(point.code == same for point in points) or any(isinstance(each, Sentence) and each.code == said.code for each in first)
+    return any(point.code == same for point in points) or any(
+        isinstance(each, Sentence) and each.code == said.code for each in first
+    )
 
 
 def _text(said: Said, level: Level) -> Text:
     return of_manager(in_words(said), said if isinstance(said, Sentence) else None, level)
 
 
-# ---- operations ------------------------------------------------------------------------------------------------------
 # What the status section remembers of operations: the last of each kind for each resource and node, with its time.
 
 
@@ -186,9 +191,6 @@ def _is_at_work(ws: WorkingSet) -> bool:
         record.get("op-status") == PENDING and record.get("interval", "0") == "0"
         for record in ws.cib.iterfind("status/node_state/lrm/lrm_resources/lrm_resource/lrm_rsc_op")
     )
-
-
-# ---- nodes, links and arbiters ---------------------------------------------------------------------------------------
 
 
 Health = Literal["green", "yellow", "red"]
@@ -236,7 +238,11 @@ def _memory(told: NodeUsage | None) -> dict[str, Any]:
     if told is None:
         return {}
     services = {each.name: each.memory_mib for each in told.services if each.memory_mib}
-    return {"memory_mib": told.total_mib, "memory_needed_mib": told.others_mib + sum(services.values()), "services_memory_mib": services}
+    return {
+        "memory_mib": told.total_mib,
+        "memory_needed_mib": told.others_mib + sum(services.values()),
+        "services_memory_mib": services,
+    }
 
 
 def _beside(node: Known, state: NodeState) -> Node:

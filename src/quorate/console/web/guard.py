@@ -26,7 +26,6 @@ from quorate.model.sentences import say
 from ..cluster import Refused, Visitor
 from .page import refusal
 
-# ---- forms -----------------------------------------------------------------------------------------------------------
 # Forms: their fields, and the token by which the guard knows that the page was ours.
 
 
@@ -52,9 +51,6 @@ def fields(kind: str, body: bytes) -> dict[str, str]:
         return dict(parse_qsl(body.decode(), keep_blank_values=True, errors="strict", max_num_fields=_FIELDS_MAX))
     except ValueError:
         raise Refused(400, "not-a-form", "This is not a form that a browser has sent.") from None
-
-
-# ---- the guard -------------------------------------------------------------------------------------------------------
 
 
 RATE_PER_S = 10.0
@@ -206,7 +202,9 @@ class Guard:
     def _check_size(self, size: int, most: int, user: str) -> None:
         if size > most:
             raise Refused(413, "too-large", f"The request is too large: at most {most // 1024} KiB are taken.")
-        if size > SMALL_BODY_BYTES and (self._held[user] > BODIES_BYTES_MAX // 4 or self._held.total() > BODIES_BYTES_MAX):
+        if size > SMALL_BODY_BYTES and (
+            self._held[user] > BODIES_BYTES_MAX // 4 or self._held.total() > BODIES_BYTES_MAX
+        ):
             raise Refused(503, "busy", "Too many large requests are under way. Try again in a moment.")
 
 

@@ -1,4 +1,5 @@
-"""The plain pages of the door, and refusals, in the visitor's language. A page is a tree with a sentence and a button, so texts stay texts.
+"""The plain pages of the door, and refusals, in the visitor's language. A page is a tree with a
+sentence and a button, so texts stay texts.
 """
 
 from __future__ import annotations
@@ -15,7 +16,6 @@ from quorate.model.words import in_words
 from ..cluster import Refused
 from .elements import Child, Element, element, html, remedy
 
-# ---- languages -------------------------------------------------------------------------------------------------------
 # The languages of the pages, and which one a browser asks for.
 
 
@@ -38,9 +38,6 @@ def language_of(accepted: str) -> str:
     return ENGLISH
 
 
-# ---- plain pages -----------------------------------------------------------------------------------------------------
-
-
 STYLE, ICON = "/static/page.css", "/static/icon.svg"  # of all pages
 
 
@@ -53,12 +50,18 @@ def button(text: str) -> Element:
     return element("button", text, type="submit", class_="button main")
 
 
-def page(request: Request, title: str, *content: Child, status: int = 200, headers: dict[str, str] | None = None) -> Response:
+def page(
+    request: Request, title: str, *content: Child, status: int = 200, headers: dict[str, str] | None = None
+) -> Response:
     name = said(request, say("entry.console"))
     head = element(
-        "head", element("meta", charset="utf-8"), element("meta", name="viewport", content="width=device-width, initial-scale=1"),
-        element("title", f"{title} - {name}"), element("link", rel="icon", href=ICON), element("link", rel="stylesheet", href=STYLE),
-    )  # fmt: skip
+        "head",
+        element("meta", charset="utf-8"),
+        element("meta", name="viewport", content="width=device-width, initial-scale=1"),
+        element("title", f"{title} - {name}"),
+        element("link", rel="icon", href=ICON),
+        element("link", rel="stylesheet", href=STYLE),
+    )
     header = element("header", element("a", element("span", name), href="/", class_="home"))
     body = element("body", header, element("main", element("h1", title), *content))
     return Response(html(element("html", head, body, lang=TAGS[_language(request)])), status, headers, "text/html")
@@ -68,7 +71,6 @@ def _language(request: Request) -> str:
     return language_of(request.headers.get("accept-language", ""))
 
 
-# ---- refusals --------------------------------------------------------------------------------------------------------
 # A refusal as an answer: a page for people, `application/problem+json` for programs.
 
 
@@ -99,11 +101,18 @@ def refusal(request: Request, refused: Refused) -> Response:
     title = HTTPStatus(refused.status).phrase
     if request.url.path.startswith(API) or "text/html" not in request.headers.get("accept", ""):
         problem = Problem(
-            title=title, status=refused.status, detail=str(refused), code=refused.code, remedy=refused.remedy, rc=refused.rc,
+            title=title,
+            status=refused.status,
+            detail=str(refused),
+            code=refused.code,
+            remedy=refused.remedy,
+            rc=refused.rc,
             said=refused.text.said,
-        )  # fmt: skip
+        )
         return Response(msgspec.json.encode(problem), refused.status, headers, "application/problem+json")
     if refused.status == 429 and request.method == "GET":
         headers["Refresh"] = _RETRY_SECONDS  # the browser asks again by itself
     helps = element("p", said(request, say("entry.to-do")), " ", remedy(refused.remedy)) if refused.remedy else None
-    return page(request, said(request, refused.text.said or refused.text.text), helps, status=refused.status, headers=headers)
+    return page(
+        request, said(request, refused.text.said or refused.text.text), helps, status=refused.status, headers=headers
+    )

@@ -36,7 +36,9 @@ SEARCHING = ("create", "modify", "replace", "delete", "delete-all")  # changes o
 ELEMENTS_MAX = 2_000  # of a change by a restricted user
 FOUND_MAX = 500  # by the XPath of one
 SEARCHES_MAX = 100  # of a patch set by one, among its paths
-BYTES_MAX = 8 * 2**20  # of the configuration, and of the status: many small changes of one user must not fill the memory of all nodes
+BYTES_MAX = (
+    8 * 2**20
+)  # of the configuration, and of the status: many small changes of one user must not fill the memory of all nodes
 DEPTH_MAX = 64  # of elements inside each other: of 256 nobody can read the document any more, neither from the disk nor from another node
 ATTRIBUTES_MAX = 200  # of one element: far more than any has that the cluster knows, and few enough to go through all of them for each
 _TOO_DEEP = etree.XPath(f"boolean({'/'.join('*' * DEPTH_MAX)})")
@@ -54,7 +56,9 @@ def not_quick(search: str) -> ChangeRefusal:
     return ChangeRefusal(RC_USAGE, say("refusals.slow-search", search=search[:200]))
 
 
-def clearing_refused(cib: Cib, cleared: entries.HistoryCleared, user: str, groups: tuple[str, ...], wall: int) -> ChangeRefusal | None:
+def clearing_refused(
+    cib: Cib, cleared: entries.HistoryCleared, user: str, groups: tuple[str, ...], wall: int
+) -> ChangeRefusal | None:
     """Who may delete a resource's history and fail counts may have them forgotten. So it is in Pacemaker."""
     if not acl.is_restricted(cib, user, wall):
         return None
@@ -95,7 +99,9 @@ def _elements_in(xml: bytes) -> int:
         return 0  # who applies it says what is wrong with it
 
 
-def refusal(cib: Cib, request: protocol.CibChange, user: str, groups: tuple[str, ...], wall: int) -> ChangeRefusal | None:
+def refusal(
+    cib: Cib, request: protocol.CibChange, user: str, groups: tuple[str, ...], wall: int
+) -> ChangeRefusal | None:
     """Why a change is refused, or None. It is judged by what the request says, whatever it would find."""
     is_restricted = acl.is_restricted(cib, user, wall)
     if is_restricted and (refused := _writes_nothing(cib, user, groups) or _too_large(cib, request)):
@@ -217,7 +223,9 @@ def _by_ids(entry: entries.Change, found: list[Element]) -> entries.Change | Cha
         return ChangeRefusal(RC_NO_SUCH, say("refusals.nothing-matches", xpath=entry.xpath))
     if (path := paths.path_to(chosen, entry.xpath)) is not None:
         return msgspec.structs.replace(entry, xpath=path)
-    return msgspec.structs.replace(entry, kind="patch", section=None, xpath=None, xml=paths.deletions(chosen, entry.xpath))
+    return msgspec.structs.replace(
+        entry, kind="patch", section=None, xpath=None, xml=paths.deletions(chosen, entry.xpath)
+    )
 
 
 def _readable(cib: Cib, entry: entries.Change, found: list[Element]) -> list[Element]:
@@ -228,7 +236,9 @@ def _readable(cib: Cib, entry: entries.Change, found: list[Element]) -> list[Ele
         each
         for each in found
         if permissions.may_read(each)
-        and all(permissions.may_read(one, name) for one in ancestors(each) for name in names if one.get(name) is not None)
+        and all(
+            permissions.may_read(one, name) for one in ancestors(each) for name in names if one.get(name) is not None
+        )
     ]
 
 
@@ -247,9 +257,6 @@ def _concerned(cib: Cib, entry: entries.Change) -> Cib:
     return Cib(top)
 
 
-# ---- the trial of an operation ---------------------------------------------------------------------------------------
-
-
 def check(cib: Cib, user: str | None, operation: Operation, groups: Collection[str] = ()) -> list[Flaw]:
     """Complaints about an operation that a user asks for; the document stays as it is. None: it may be run."""
     return tried(cib, user, operation, groups)[1]
@@ -263,7 +270,6 @@ def tried(cib: Cib, user: str | None, operation: Operation, groups: Collection[s
     return after, [report for report in outcome.reports if report.code in (CODE, CROWDED)]
 
 
-# ---- the status section, changed by hand -----------------------------------------------------------------------------
 # What a right to write means in the status section, where the cluster keeps what it has found out.
 # An access list cannot allow deletion alone. So who may have a resource's failures forgotten (`crm_resource --cleanup`) has the right to
 # write its history and its fail counts, as in Pacemaker. Whoever writes a history, an attribute such as `terminate` or a promotion score
@@ -272,7 +278,9 @@ def tried(cib: Cib, user: str | None, operation: Operation, groups: Collection[s
 # tickets. Who may write the resources can run every program as root, and is not held up.
 # It is decided where a change arrives, and not again when the log is applied. Pacemaker has no such bounds (docs/decisions/0290).
 
-ORDERS = frozenset({"terminate", "shutdown"})  # attributes by which a node is fenced or stopped: there are requests for that
+ORDERS = frozenset(
+    {"terminate", "shutdown"}
+)  # attributes by which a node is fenced or stopped: there are requests for that
 _STRANGER = "any-other"
 _HOLDERS = frozenset({"transient_attributes", "instance_attributes", "utilization"})
 
@@ -325,7 +333,11 @@ def _find_permanent_orders(cib: Cib) -> set[tuple[str, str, str]]:
 def _names_of_failures(cib: Cib) -> set[tuple[str | None, ...]]:
     """Options and parameters of the configuration that look like a fail count. A permission for `-web#` everywhere would allow them."""
     pairs = cib.configuration.iter("nvpair")
-    return {(each.get("id"), each.get("name"), each.get("value")) for each in pairs if _is_of_failures(each.get("name") or "")}
+    return {
+        (each.get("id"), each.get("name"), each.get("value"))
+        for each in pairs
+        if _is_of_failures(each.get("name") or "")
+    }
 
 
 def _is_of_failures(name: str) -> bool:
@@ -353,7 +365,8 @@ def _frame(state: Element) -> set[tuple[str, frozenset[tuple[str, str]]]]:
     return {
         (str(each.tag), frozenset(attributes_of(each)))
         for each in state.iter(etree.Element)
-        if each.tag not in ("nvpair", "lrm_resource", "lrm_rsc_op") and not (each.tag in _HOLDERS and set(each.attrib) <= {"id"})
+        if each.tag not in ("nvpair", "lrm_resource", "lrm_rsc_op")
+        and not (each.tag in _HOLDERS and set(each.attrib) <= {"id"})
     }
 
 
@@ -375,8 +388,12 @@ def _unnamed(cib: Cib, rules: list[acl.AclRule], changed: list[tuple[Element, st
     strangers = []
     for state in {state: None for state, _ in changed}:
         holders = state.findall("transient_attributes/instance_attributes")
-        for holder in holders or [etree.SubElement(etree.SubElement(state, "transient_attributes"), "instance_attributes")]:
-            strangers.append(etree.SubElement(holder, "nvpair", {"id": _STRANGER, "name": _STRANGER, "value": _STRANGER}))
+        for holder in holders or [
+            etree.SubElement(etree.SubElement(state, "transient_attributes"), "instance_attributes")
+        ]:
+            strangers.append(
+                etree.SubElement(holder, "nvpair", {"id": _STRANGER, "name": _STRANGER, "value": _STRANGER})
+            )
     if not strangers:
         return None
     permissions = acl.Permissions(cib, rules)

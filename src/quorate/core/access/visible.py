@@ -16,7 +16,9 @@ from quorate.model.words import in_words
 RESOURCES: Final = ("primitive", "group", "clone", "master", "bundle")
 
 
-def reduced(whole: protocol.StatusReply, seen: Cib, resources: frozenset[str], *, with_document: bool) -> protocol.StatusReply:
+def reduced(
+    whole: protocol.StatusReply, seen: Cib, resources: frozenset[str], *, with_document: bool
+) -> protocol.StatusReply:
     """The status as a restricted user may see it. `seen` is what the user may read; `resources` are all there are. A sentence that names
     something else is left out."""
     names = _nodes_of(seen)
@@ -55,7 +57,9 @@ def _nodes_of(cib: Cib) -> frozenset[str]:
 def _told(fence: protocol.FenceRecord, hidden: Collection[str]) -> protocol.FenceRecord:
     """The cause may be a failed resource, the device is one, and other nodes took part, one of which made the id."""
     texts = {name: getattr(fence, name) for name in ("origin", "executor", "device", "reason", "cause")}
-    return msgspec.structs.replace(fence, id="", **{name: "" for name, text in texts.items() if names_any(text, hidden)})
+    return msgspec.structs.replace(
+        fence, id="", **{name: "" for name, text in texts.items() if names_any(text, hidden)}
+    )
 
 
 def _without(usage: NodeUsage, hidden: Collection[str]) -> NodeUsage:

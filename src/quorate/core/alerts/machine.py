@@ -81,8 +81,6 @@ class Alerts(ManagerPart):
         self._zone = UTC
         self._effects: list[fx.Effect] = []
 
-    # ---- what the manager gives -------------------------------------------------------------------------------------
-
     def _start(self, event: ev.Started, now: int, state: ReplicatedState) -> list[fx.Effect]:
         """What a former manager, or an earlier boot, has left in the queue goes on."""
         self._zone = event.zone
@@ -190,8 +188,6 @@ class Alerts(ManagerPart):
     def waiting(self) -> int:
         return len(self._queue)
 
-    # ---- the frame of every call --------------------------------------------------------------------------------
-
     def _begin(self, now: int, wall: int, state: ReplicatedState) -> None:
         self._now, self._wall = now, wall
         at = (state.cib.configuration_changes, wall)
@@ -200,7 +196,9 @@ class Alerts(ManagerPart):
             self._alerts = model.read_alerts(state.cib, LocalTime(wall, self._zone))
 
     def _end(self) -> list[fx.Effect]:
-        is_first = bool(self._alerts) and not self._has_begun  # the next manager must know what is no news, though nobody was told of it
+        is_first = (
+            bool(self._alerts) and not self._has_begun
+        )  # the next manager must know what is no news, though nobody was told of it
         if is_first or self._records > RECORDS_MAX + 2 * len(self._queue):
             self._compact()
         self._effects += self._queue.turn(self._alerts, self._now, self._wall)
@@ -261,8 +259,6 @@ class Alerts(ManagerPart):
             for question in self._questions.open_ids():
                 self._questions.end(question, ())
 
-    # ---- what is told ---------------------------------------------------------------------------------------------
-
     def _tell(self, subject: str, state: str) -> None:
         """Remember what was told of a subject; empty: there is nothing to tell of it any more."""
         if self._told.get(subject, "") == state:
@@ -299,9 +295,15 @@ class Alerts(ManagerPart):
         ]
 
     def _news(
-        self, kind: str, values: dict[str, str], *, id: str = "", lanes: Sequence[tuple[str, str]] | None = None,
-        report: fx.Report | None = None, fields: Mapping[str, str] | None = None,
-    ) -> None:  # fmt: skip
+        self,
+        kind: str,
+        values: dict[str, str],
+        *,
+        id: str = "",
+        lanes: Sequence[tuple[str, str]] | None = None,
+        report: fx.Report | None = None,
+        fields: Mapping[str, str] | None = None,
+    ) -> None:
         """Queue an alert for its recipients. `fields` has what Pacemaker's contract has no variable for (QUORATE_alert_*)."""
         lanes = self._lanes(kind) if lanes is None else lanes
         if not lanes:
@@ -312,8 +314,6 @@ class Alerts(ManagerPart):
         if report is not None:
             event = msgspec.structs.replace(event, code=report.code, fields=report.fields)
         self._queue.put(event, lanes)
-
-    # ---- operations, attributes, fencing ----------------------------------------------------------------------------
 
     def _operation(self, result: entries.ActionResult) -> None:
         once = (result.key, result.operation, result.call_id, result.rc, result.changed_at)
@@ -390,10 +390,15 @@ class Alerts(ManagerPart):
         """Raise the alerts about a node's disabled parts if it cannot: it is a remote node, or its alerts are disabled. The first of the
         other nodes does."""
         online = self._situation.online if self._situation is not None else ()
-        if next((name for name in online if name != node), None) == self._node and ("alerts" in disabled or node not in online):
+        if next((name for name in online if name != node), None) == self._node and (
+            "alerts" in disabled or node not in online
+        ):
             for part in disabled:
                 fields = {"node": node, "part": part, "error": f"see the log of {node}"}
-                self._reported(fx.Report(severity="error", code=optional_parts.REPORT, fields=fields), REPORTS[optional_parts.REPORT])
+                self._reported(
+                    fx.Report(severity="error", code=optional_parts.REPORT, fields=fields),
+                    REPORTS[optional_parts.REPORT],
+                )
 
     def _failed(self, result: entries.ActionResult, mine: bool, state: ReplicatedState) -> None:
         """A failure has raised the fail count, which is an attribute."""
@@ -419,8 +424,6 @@ class Alerts(ManagerPart):
         if record is not None and record.id:
             values["nodeid"] = str(record.id)
         self._news("attribute", values, lanes=lanes)
-
-    # ---- the situation ------------------------------------------------------------------------------------------
 
     def _situation_changed(self, situation: ev.Situation, state: ReplicatedState) -> None:
         self._situation = situation
@@ -467,8 +470,6 @@ class Alerts(ManagerPart):
             self._tell(subject, "")
         for question in self._questions.open_ids():
             self._questions.end(question, ())
-
-    # ---- reports and questions -----------------------------------------------------------------------------------
 
     def _reported(self, report: fx.Report, row: AlertRule) -> None:
         fields = report.fields

@@ -23,17 +23,36 @@ from quorate.model.patterns import lazy_pattern
 CANCELLED, COMPLETE = 1, 0
 RC_REFUSED = 99
 _RC_WORDS = {
-    0: "ok", 1: "error", 2: "invalid parameter", 3: "unimplemented feature", 4: "insufficient privileges",
-    5: "not installed", 6: "not configured", 7: "not running", 8: "promoted", 9: "promoted (failed)",
-    190: "degraded", 191: "promoted (degraded)", 193: "unknown",
-}  # fmt: skip
+    0: "ok",
+    1: "error",
+    2: "invalid parameter",
+    3: "unimplemented feature",
+    4: "insufficient privileges",
+    5: "not installed",
+    6: "not configured",
+    7: "not running",
+    8: "promoted",
+    9: "promoted (failed)",
+    190: "degraded",
+    191: "promoted (degraded)",
+    193: "unknown",
+}
 _DEGRADED = (190, 191)
 _TIME = lazy_pattern(r"\d{4}-\d\d-\d\d \d\d:\d\d")
 _STATUS_WORDS = {
-    -1: "pending", 1: "Cancelled", 2: "Timed Out", 3: "NOT SUPPORTED", 4: "Error", 5: "Hard error", 6: "Fatal error",
-    7: "Not installed", 8: "Internal communication failure", 9: "Cannot execute now", 10: "No fence device",
+    -1: "pending",
+    1: "Cancelled",
+    2: "Timed Out",
+    3: "NOT SUPPORTED",
+    4: "Error",
+    5: "Hard error",
+    6: "Fatal error",
+    7: "Not installed",
+    8: "Internal communication failure",
+    9: "Cannot execute now",
+    10: "No fence device",
     11: "CIB secrets unavailable",
-}  # fmt: skip
+}
 
 
 def resource_values(result: entries.ActionResult) -> dict[str, str]:
@@ -98,9 +117,6 @@ def fencing_values(result: entries.FenceResult, request: entries.FenceRequest | 
     }
 
 
-# ---- reports --------------------------------------------------------------------------------------------------------
-
-
 class AlertRule(msgspec.Struct, frozen=True, kw_only=True):
     """How a report is told. `subject`: a pattern of its fields; the same state of a subject is told once, and `clears`
     is told only when there is something to clear. `again_s`: a subject without an end is told again after so long.
@@ -135,28 +151,45 @@ REPORTS: dict[str, AlertRule] = {
     "fencing-devices-unusable": AlertRule(kind="fencing-owed", task="owed", subject=_OWED, dc_only=True, node="target"),
     "takeover-postponed": AlertRule(kind="takeover", task="postponed", subject=_TAKEOVER, dc_only=True, node="target"),
     "takeover-decided": AlertRule(kind="takeover", task="decided", subject=_TAKEOVER, dc_only=True, node="target"),
-    "takeover-ended": AlertRule(kind="takeover", task="ended", subject=_TAKEOVER, clears=True, dc_only=True, node="target"),
+    "takeover-ended": AlertRule(
+        kind="takeover", task="ended", subject=_TAKEOVER, clears=True, dc_only=True, node="target"
+    ),
     "arbiter-silent": AlertRule(kind="arbiter", task="silent", subject=_ARBITER, dc_only=True),
     "arbiter-objects": AlertRule(kind="arbiter", task="objects", subject=_ARBITER, dc_only=True),
     "arbiter-answers": AlertRule(kind="arbiter", task="answers", subject=_ARBITER, clears=True, dc_only=True),
     "waiting": AlertRule(kind="quorum", task="waiting", subject=_WAITING, dc_only=True),
     "waiting-ended": AlertRule(kind="quorum", task="waiting-ended", subject=_WAITING, clears=True, dc_only=True),
-    **{f"update-{task}": AlertRule(kind="update", task=task, dc_only=True) for task in ("begun", "held", "stopped", "done", "abandoned")},
+    **{
+        f"update-{task}": AlertRule(kind="update", task=task, dc_only=True)
+        for task in ("begun", "held", "stopped", "done", "abandoned")
+    },
     "fenced-and-alive": AlertRule(kind="split-brain", task="fenced-and-alive"),
     "configuration-lost": AlertRule(kind="configuration", task="lost"),
-    "part-disabled": AlertRule(kind="configuration", task="part-disabled", subject="part:{node}:{part}", again_s=_HOUR, node="node"),
+    "part-disabled": AlertRule(
+        kind="configuration", task="part-disabled", subject="part:{node}:{part}", again_s=_HOUR, node="node"
+    ),
     "replica-differs": AlertRule(kind="configuration", task="differs"),
     "storage-low": AlertRule(kind="storage", task="low", subject="room"),
     "storage-room": AlertRule(kind="storage", task="room", subject="room", clears=True),
     "storage-failed": AlertRule(kind="storage", task="failed", subject="storage", again_s=_HOUR),
     "foreign-state": AlertRule(kind="configuration", task="foreign-state", subject="foreign:{node}", again_s=_HOUR),
-    "settings-differ": AlertRule(kind="configuration", task="settings-differ", subject="settings:{node}", again_s=_HOUR),
+    "settings-differ": AlertRule(
+        kind="configuration", task="settings-differ", subject="settings:{node}", again_s=_HOUR
+    ),
 }
 # what the wire tells that ends in split brain when nobody looks; the rest of its diagnoses is in the log only
 _WIRE = (
-    "wrong-key", "foreign-cluster", "one-way", "duplicate-id", "address-mismatch", "version", "other-engine", "replay",
-    "unknown-node", "large-lost",
-)  # fmt: skip
+    "wrong-key",
+    "foreign-cluster",
+    "one-way",
+    "duplicate-id",
+    "address-mismatch",
+    "version",
+    "other-engine",
+    "replay",
+    "unknown-node",
+    "large-lost",
+)
 REPORTS |= {
     f"wire-{code}": AlertRule(
         kind="split-brain" if code == "duplicate-id" else "link",
@@ -169,7 +202,6 @@ REPORTS |= {
 }
 
 
-# ---- losses that are no news -----------------------------------------------------------------------------------------
 # Losses that are no news: `quorate reload` replaces the engine of a node, and the node and its links are back within a moment.
 # Decided here: of which losses nobody is told, and for how long. What is not back by then is told of as lost.
 
@@ -181,7 +213,9 @@ class Planned:
     def __init__(self, node: str) -> None:
         self._node = node
         self._until: dict[str, int] = {}  # ns, by node that is away
-        self._links: dict[tuple[str, str], tuple[int, fx.Report]] = {}  # that are down: until when nobody is told, and what then
+        self._links: dict[
+            tuple[str, str], tuple[int, fx.Report]
+        ] = {}  # that are down: until when nobody is told, and what then
 
     def awaits(self, name: str, state: ReplicatedState, now: int) -> bool:
         """Whether this node, which is not in the view, is expected back. Who is replaced itself misses all others for a moment."""
@@ -194,7 +228,9 @@ class Planned:
 
     def timers(self, now: int) -> list[fx.Effect]:
         """The timer for the next look, if something still waits."""
-        waiting = [until for until in (*self._until.values(), *(until for until, _ in self._links.values())) if now < until]
+        waiting = [
+            until for until in (*self._until.values(), *(until for until, _ in self._links.values())) if now < until
+        ]
         return [fx.SetTimer(name=TIMER, at=min(waiting))] if waiting else []
 
     def holds_back(self, report: fx.Report, state: ReplicatedState, now: int) -> bool:

@@ -61,7 +61,9 @@ class Questions:
                 each.next_at = now + left
         return self._timer()
 
-    def ask(self, question: model.TakeoverQuestion, alerts: Sequence[model.Alert], now: int, wall: int) -> list[fx.Effect]:
+    def ask(
+        self, question: model.TakeoverQuestion, alerts: Sequence[model.Alert], now: int, wall: int
+    ) -> list[fx.Effect]:
         """Put it to the first person of each alert that asks."""
         for alert in alerts:
             key = (question.id, alert.id)

@@ -55,8 +55,6 @@ class Queue:
         self._lanes: dict[tuple[str, str], Lane] = {}
         self._running: dict[str, Lane] = {}
 
-    # ---- what is in it ------------------------------------------------------------------------------------------
-
     def __len__(self) -> int:
         return sum(len(lane.waiting) for lane in self._lanes.values())
 
@@ -121,8 +119,6 @@ class Queue:
             self._lanes.pop(lane.place, None)
         if not any(sequence in other.waiting for other in self._lanes.values()):
             self._events.pop(sequence, None)
-
-    # ---- telling ------------------------------------------------------------------------------------------------
 
     def turn(self, alerts: Sequence[model.Alert], now: int, wall: int) -> list[fx.Effect]:
         """Begin what may begin."""

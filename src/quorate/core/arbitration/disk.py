@@ -57,9 +57,6 @@ class Setup(msgspec.Struct, frozen=True, kw_only=True):
     end_ms: int = 0
 
 
-# ---- events ---------------------------------------------------------------------------------------------------------
-
-
 class Begun(msgspec.Struct, frozen=True, kw_only=True):
     """The disk is open."""
 
@@ -103,9 +100,6 @@ class EndFailed(msgspec.Struct, frozen=True, kw_only=True):
 
 
 Event = Union[Begun, DiskDone, Questioned, Fired, ManagerWord, EndFailed]
-
-
-# ---- effects --------------------------------------------------------------------------------------------------------
 
 
 class Write(msgspec.Struct, frozen=True, kw_only=True):
@@ -193,8 +187,6 @@ class DiskNode:
         self._letter: Letter | None = None
         self._ended = False
 
-    # ---- what others may ask --------------------------------------------------------------------------------------
-
     def is_content(self, now: int) -> bool:
         if self._letter is not None:
             return False
@@ -206,8 +198,6 @@ class DiskNode:
     def trouble(self) -> Said:
         """Why the disk is of no use now, in a sentence; empty if it is."""
         return self._halted or self._failing or self._box_fault
-
-    # ---- events -----------------------------------------------------------------------------------------------------
 
     def handle(self, event: Event, now: int) -> list[Effect]:
         match event:
@@ -240,8 +230,6 @@ class DiskNode:
             code = "disk.write-hangs" if isinstance(self._under_way, Write) else "disk.read-hangs"
             return say(code, since_ms=(now - self._issued) // MILLISECOND)
         return self.trouble or say("disk.too-slow")
-
-    # ---- beats --------------------------------------------------------------------------------------------------------
 
     def _beat(self, now: int) -> list[Effect]:
         if self._under_way is not None:
@@ -327,7 +315,9 @@ class DiskNode:
         if isinstance(own, Fault):
             return self._failed(say("disk.own-slot", fault=own.what))
         self._known = True
-        self._me = self._lease.started(msgspec.structs.replace(own, boot=self._setup.boot, ending=False, end_failed=False))
+        self._me = self._lease.started(
+            msgspec.structs.replace(own, boot=self._setup.boot, ending=False, end_failed=False)
+        )
         self._hurry = True
         return self._works()
 
@@ -349,7 +339,9 @@ class DiskNode:
         if self._letter is not None and written.answered == self._letter.number:
             effects += self._end()
         step = self._lease.step(Look(me=written, slots=slots, issued=self._issued, done=now))
-        self._me = msgspec.structs.replace(step.me, end_failed=self._me.end_failed, answered=self._me.answered, ending=self._me.ending)
+        self._me = msgspec.structs.replace(
+            step.me, end_failed=self._me.end_failed, answered=self._me.answered, ending=self._me.ending
+        )
         self._waits = step.waits
         if step.answer is not None:
             effects += self._answered(step.answer, now)
@@ -363,8 +355,6 @@ class DiskNode:
             return []
         self._failing = ""
         return [self._say("notice", "disk-works")]
-
-    # ---- questions ----------------------------------------------------------------------------------------------------
 
     def _questioned(self, event: Questioned, now: int) -> list[Effect]:
         effects = self._not_answered(say("disk.newer-question"))
@@ -404,8 +394,6 @@ class DiskNode:
         if answer.verdict is not Verdict.GRANTED or question.operation is Operation.LOOK:
             answer = _with(answer, self._others(now, question.members))
         return [DiskReply(client=client, answer=answer)]
-
-    # ---- the others ----------------------------------------------------------------------------------------------------
 
     def _add_slots(self, slots: Sequence[Record | Fault]) -> None:
         """Add the slots of nodes that came to the disk after this process; its settings may not know them."""
@@ -460,8 +448,6 @@ class DiskNode:
             found.append(say("disk.peer-lives", node=name, manager=manager))
         return tuple(found)
 
-    # ---- letters --------------------------------------------------------------------------------------------------------
-
     def _look_at_box(self, box: Letter | Fault | None) -> list[Effect]:
         """A letter box that cannot be read is told once; while it is so nothing is known of letters."""
         before, self._box_fault = (
@@ -504,6 +490,12 @@ def _with(answer: ArbiterAnswer, more: tuple[Sentence, ...]) -> ArbiterAnswer:
         return answer
     detail = say("flaws.together", sentences=(answer.detail, *more) if answer.detail else more)
     return ArbiterAnswer(
-        arbiter=answer.arbiter, key=answer.key, verdict=answer.verdict, token=answer.token, holder=answer.holder,
-        epoch=answer.epoch, lineage=answer.lineage, detail=in_words(detail),
-    )  # fmt: skip
+        arbiter=answer.arbiter,
+        key=answer.key,
+        verdict=answer.verdict,
+        token=answer.token,
+        holder=answer.holder,
+        epoch=answer.epoch,
+        lineage=answer.lineage,
+        detail=in_words(detail),
+    )

@@ -163,9 +163,6 @@ def cluster_digest(cluster: str) -> bytes:
     return hashlib.sha256(b"quorate cluster " + cluster.encode()).digest()[:ID_BYTES]
 
 
-# ---- places ---------------------------------------------------------------------------------------------------------
-
-
 def header_at(block_bytes: int, copy: int) -> int:
     return copy * block_bytes
 
@@ -183,9 +180,6 @@ def letter_at(block_bytes: int, slot: int) -> int:
 def disk_bytes(block_bytes: int) -> int:
     """What a quorum disk needs."""
     return letter_at(block_bytes, SLOTS_MAX)
-
-
-# ---- to bytes -------------------------------------------------------------------------------------------------------
 
 
 def encode_header(header: Header, key: bytes) -> bytes:
@@ -206,12 +200,33 @@ def encode_record(record: Record, slot: int, header: Header) -> bytes:
     flags = record.complete | record.manager << 1 | record.ending << 2 | record.end_failed << 3 | record.given_up << 4
     holder, value = record.holder, record.value
     payload = _RECORD.pack(
-        record.node_id, record.boot, record.wall_ms, record.interval_ms, record.watchdog_ms, record.death_ms,
-        record.sees, record.lease_ms, flags, record.answered,
-        record.decided, holder.slot, holder.boot, holder.epoch, holder.lineage,
-        record.margin_ms, record.released, record.renewal,
-        record.term, record.tried, record.accepted, value.slot, value.boot, value.epoch, value.lineage, record.end_ms,
-    )  # fmt: skip
+        record.node_id,
+        record.boot,
+        record.wall_ms,
+        record.interval_ms,
+        record.watchdog_ms,
+        record.death_ms,
+        record.sees,
+        record.lease_ms,
+        flags,
+        record.answered,
+        record.decided,
+        holder.slot,
+        holder.boot,
+        holder.epoch,
+        holder.lineage,
+        record.margin_ms,
+        record.released,
+        record.renewal,
+        record.term,
+        record.tried,
+        record.accepted,
+        value.slot,
+        value.boot,
+        value.epoch,
+        value.lineage,
+        record.end_ms,
+    )
     return _sign(header, KIND_RECORD, slot, record.sequence, payload)
 
 
@@ -223,15 +238,20 @@ def encode_letter(letter: Letter, slot: int, header: Header) -> bytes:
 
 def _sign(header: Header, kind: int, place: int, sequence: int, payload: bytes) -> bytes:
     head = _ENVELOPE.pack(
-        MAGIC, VERSION, kind, place, header.block_bytes, len(payload), 0, sequence, header.disk,
+        MAGIC,
+        VERSION,
+        kind,
+        place,
+        header.block_bytes,
+        len(payload),
+        0,
+        sequence,
+        header.disk,
         cluster_digest(header.cluster),
-    )  # fmt: skip
+    )
     content = (head + payload).ljust(_MAC_AT, b"\0")
     content += hmac.digest(header.key, content, "sha256")[:ID_BYTES]
     return (content + _CRC.pack(zlib.crc32(content))).ljust(header.block_bytes, b"\0")
-
-
-# ---- from bytes -----------------------------------------------------------------------------------------------------
 
 
 class _Opened(msgspec.Struct, frozen=True):
@@ -315,22 +335,62 @@ def _record_copy(data: bytes, slot: int, node_id: int, header: Header) -> Record
     if len(opened.payload) != _RECORD.size:
         return _malformed()
     (
-        owner, boot, wall_ms, interval_ms, watchdog_ms, death_ms, sees, lease_ms, flags, answered,
-        decided, holder_slot, holder_boot, holder_epoch, holder_lineage, margin_ms, released, renewal,
-        term, tried, accepted, value_slot, value_boot, value_epoch, value_lineage, end_ms,
-    ) = _RECORD.unpack(opened.payload)  # fmt: skip
+        owner,
+        boot,
+        wall_ms,
+        interval_ms,
+        watchdog_ms,
+        death_ms,
+        sees,
+        lease_ms,
+        flags,
+        answered,
+        decided,
+        holder_slot,
+        holder_boot,
+        holder_epoch,
+        holder_lineage,
+        margin_ms,
+        released,
+        renewal,
+        term,
+        tried,
+        accepted,
+        value_slot,
+        value_boot,
+        value_epoch,
+        value_lineage,
+        end_ms,
+    ) = _RECORD.unpack(opened.payload)
     if owner != node_id:
         return Fault(what=say("disk.slot-of-other", owner=owner, node=node_id))
     return Record(
-        node_id=owner, boot=boot, sequence=opened.sequence, wall_ms=wall_ms, interval_ms=interval_ms,
-        watchdog_ms=watchdog_ms, death_ms=death_ms, sees=sees, complete=bool(flags & 1), manager=bool(flags & 2),
-        ending=bool(flags & 4), end_failed=bool(flags & 8), answered=answered, end_ms=end_ms,
-        decided=decided, holder=Value(slot=holder_slot, boot=holder_boot, epoch=holder_epoch, lineage=holder_lineage),
-        released=released, renewal=renewal, lease_ms=lease_ms, margin_ms=margin_ms,
-        term=term, tried=tried, accepted=accepted,
+        node_id=owner,
+        boot=boot,
+        sequence=opened.sequence,
+        wall_ms=wall_ms,
+        interval_ms=interval_ms,
+        watchdog_ms=watchdog_ms,
+        death_ms=death_ms,
+        sees=sees,
+        complete=bool(flags & 1),
+        manager=bool(flags & 2),
+        ending=bool(flags & 4),
+        end_failed=bool(flags & 8),
+        answered=answered,
+        end_ms=end_ms,
+        decided=decided,
+        holder=Value(slot=holder_slot, boot=holder_boot, epoch=holder_epoch, lineage=holder_lineage),
+        released=released,
+        renewal=renewal,
+        lease_ms=lease_ms,
+        margin_ms=margin_ms,
+        term=term,
+        tried=tried,
+        accepted=accepted,
         value=Value(slot=value_slot, boot=value_boot, epoch=value_epoch, lineage=value_lineage),
         given_up=bool(flags & 16),
-    )  # fmt: skip
+    )
 
 
 def read_letter(data: bytes, slot: int, header: Header) -> Letter | Fault | None:

@@ -118,8 +118,6 @@ class Lease:
         self._stage = Stage.IDLE
         return msgspec.structs.replace(me, given_up=True)
 
-    # ---- one step -----------------------------------------------------------------------------------------------
-
     def step(self, look: Look) -> LeaseStep:
         me = self._learn(look)
         self._observe(me, look)
@@ -162,7 +160,9 @@ class Lease:
     def _claim(self, me: Record, question: Question) -> LeaseStep:
         self._stage = Stage.CLAIM
         holder = msgspec.structs.replace(me.holder, epoch=question.epoch, lineage=question.lineage)
-        claim = msgspec.structs.replace(me, renewal=me.renewal + 1, lease_ms=question.lease_ms, margin_ms=0, holder=holder)
+        claim = msgspec.structs.replace(
+            me, renewal=me.renewal + 1, lease_ms=question.lease_ms, margin_ms=0, holder=holder
+        )
         return LeaseStep(me=claim, again=True)
 
     def _claimed(self, me: Record, look: Look, question: Question) -> LeaseStep:
@@ -172,7 +172,9 @@ class Lease:
             if record.term == me.decided + 1 and (not record.given_up or record.accepted):
                 if slot != self._slot and not record.given_up and not record.accepted and self._tries == 0:
                     self._tries = 1  # it sees the claim and gives up, if it lives
-                    return LeaseStep(me=me, waits=say("disk.asks", node=self._names[slot]), look_at=look.done + _SOON_NS)
+                    return LeaseStep(
+                        me=me, waits=say("disk.asks", node=self._names[slot]), look_at=look.done + _SOON_NS
+                    )
                 return self._stand(me, look, own=True)
         detail = say("disk.claim", term=me.decided, claim=me.renewal)
         return self._answered(me, self._answer(me, question, Verdict.GRANTED, detail, token=me.decided))
@@ -182,7 +184,9 @@ class Lease:
         term = me.decided + 1
         tried = max((record.tried for record in self._records(look) if record.term == term), default=0)
         tried = max(tried, me.tried if me.term == term else 0)
-        ballot = msgspec.structs.replace(me, term=term, tried=(tried // SLOTS_MAX + 1) * SLOTS_MAX + self._slot, given_up=False)
+        ballot = msgspec.structs.replace(
+            me, term=term, tried=(tried // SLOTS_MAX + 1) * SLOTS_MAX + self._slot, given_up=False
+        )
         if me.term != term:
             ballot = msgspec.structs.replace(ballot, accepted=0, value=Value())
         self._stage = Stage.PREPARE
@@ -205,7 +209,9 @@ class Lease:
         )
         mine = Value(slot=self._slot, boot=self._boot, epoch=question.epoch, lineage=question.lineage)
         self._stage = Stage.ACCEPT
-        return LeaseStep(me=msgspec.structs.replace(me, accepted=me.tried, value=mine if best is None else best.value), again=True)
+        return LeaseStep(
+            me=msgspec.structs.replace(me, accepted=me.tried, value=mine if best is None else best.value), again=True
+        )
 
     def _accepted(self, me: Record, look: Look, question: Question) -> LeaseStep:
         if self._outbid(me, look):
@@ -232,8 +238,6 @@ class Lease:
         if me.given_up:
             return LeaseStep(me=me)
         return LeaseStep(me=msgspec.structs.replace(me, given_up=True), again=True)
-
-    # ---- what the slots say ---------------------------------------------------------------------------------------
 
     def _records(self, look: Look) -> list[Record]:
         """All slots, this node's own as it was written. None of them is damaged where this is asked."""
@@ -308,12 +312,12 @@ class Lease:
                 return say("disk.slot", node=self._name(slot), fault=record.what)
         return ""
 
-    # ---- answers ----------------------------------------------------------------------------------------------------
-
     def _looked(self, me: Record, look: Look, question: Question) -> ArbiterAnswer:
         problem = self._problem(look.slots)
         if self._is_mine(me):
-            return self._answer(me, question, Verdict.HELD, say("disk.held", node=self._name(self._slot), term=me.decided))
+            return self._answer(
+                me, question, Verdict.HELD, say("disk.held", node=self._name(self._slot), term=me.decided)
+            )
         free, why = self._available(me, look, question)
         detail = say("flaws.together", sentences=(why, problem)) if problem else why
         return self._answer(me, question, Verdict.FREE if free else Verdict.HELD, detail)
@@ -339,9 +343,13 @@ class Lease:
 
     def _stale(self, me: Record, question: Question) -> Sentence:
         return say(
-            "disk.stale", node=self._name(me.holder.slot), epoch=me.holder.epoch, lineage=me.holder.lineage, asked_epoch=question.epoch,
+            "disk.stale",
+            node=self._name(me.holder.slot),
+            epoch=me.holder.epoch,
+            lineage=me.holder.lineage,
+            asked_epoch=question.epoch,
             asked_lineage=question.lineage,
-        )  # fmt: skip
+        )
 
     def _name(self, slot: int) -> str:
         return self._names[slot] if slot < len(self._names) else f"slot {slot}"

@@ -115,20 +115,29 @@ def problems(times: Times) -> tuple[Misfit, ...]:
     if times.fence_ms and not times.watchdog_ms:
         found.append(_misfit(say("disk.no-watchdog"), say("disk.set-watchdog")))
     if 0 < times.watchdog_ms < WATCHDOG_MS_MIN:
-        found.append(_misfit(say("disk.watchdog-hasty", watchdog_ms=times.watchdog_ms), say("disk.give-more", least_ms=WATCHDOG_MS_MIN)))
+        found.append(
+            _misfit(
+                say("disk.watchdog-hasty", watchdog_ms=times.watchdog_ms),
+                say("disk.give-more", least_ms=WATCHDOG_MS_MIN),
+            )
+        )
     wait = letter_wait_ms(death_ms(times), times.drift_ppm) if times.watchdog_ms else 0
     longest = wait + quiet_ms(times.interval_ms) + REACH_MS
     if times.fence_ms and longest > times.fence_ms:
         what = say("disk.fencing-long", longest_ms=longest, given_ms=times.fence_ms)
         found.append(_misfit(what, say("disk.raise-timeouts"), "flaws.so"))
     if times.letter_ms and times.letter_ms < wait:
-        found.append(_misfit(say("disk.letter-short", letter_ms=times.letter_ms, wait_ms=wait), say("disk.raise-or-leave-out")))
+        found.append(
+            _misfit(say("disk.letter-short", letter_ms=times.letter_ms, wait_ms=wait), say("disk.raise-or-leave-out"))
+        )
     if times.watch_ms < 3 * times.interval_ms:
         what = say("disk.read-seldom", interval_ms=times.interval_ms, watch_ms=times.watch_ms)
         found.append(_misfit(what, say("disk.read-often", most_ms=times.watch_ms // 3)))
     if times.lease_ms < 2 * times.ask_ms + 2 * times.timeout_ms:
         what = say("disk.lease-short", lease_ms=times.lease_ms, ask_ms=times.ask_ms, timeout_ms=times.timeout_ms)
-        found.append(_misfit(what, say("disk.longer-lease", least_ms=2 * times.ask_ms + 2 * times.timeout_ms), "flaws.so"))
+        found.append(
+            _misfit(what, say("disk.longer-lease", least_ms=2 * times.ask_ms + 2 * times.timeout_ms), "flaws.so")
+        )
     if times.timeout_ms < 8 * 50:
         found.append(_misfit(say("disk.timeout-short", timeout_ms=times.timeout_ms), say("disk.longer-timeout")))
     if times.manager_stall_ms and times.watchdog_ms and times.watchdog_ms > 6 * times.manager_stall_ms:
@@ -137,7 +146,6 @@ def problems(times: Times) -> tuple[Misfit, ...]:
     return tuple(found)
 
 
-# ---- eviction --------------------------------------------------------------------------------------------------------
 # Eviction: a letter in a node's box, and when that node counts as off.
 # Decided here: what the writer of a letter may conclude from what it reads afterwards. It concludes "off" from
 # * an answer, after which the node's slot stands still for longer than the node's end may take: it read the letter and has ended

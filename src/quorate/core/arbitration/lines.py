@@ -50,7 +50,9 @@ class ArbiterLine(msgspec.Struct):
     floor: int = 0  # an epoch of this lineage that the arbiter has recorded
     last: ArbiterAnswer | None = None
     last_at: int = 0
-    until: dict[int, int] = msgspec.field(default_factory=dict)  # key of a question -> end of its grant, until the log has it
+    until: dict[int, int] = msgspec.field(
+        default_factory=dict
+    )  # key of a question -> end of its grant, until the log has it
     accepted_lineage: int = 0  # the highest that the arbiter is known to have recorded from this partition
     counted_token: int = 0  # of the last grant to this node that came through the log
 
@@ -63,7 +65,9 @@ def lines_of(arbiters: Collection[Arbiter], lines: Mapping[str, ArbiterLine]) ->
     """The dealings with each so far, by its name. It may have had another one: while it was coming, or before it was renamed."""
     left = dict(lines)
     named = {each.name: _taken(left, each, (each.name, each.name + COMING)) for each in arbiters}
-    return {each.name: named[each.name] or _taken(left, each, tuple(left)) or ArbiterLine(arbiter=each) for each in arbiters}
+    return {
+        each.name: named[each.name] or _taken(left, each, tuple(left)) or ArbiterLine(arbiter=each) for each in arbiters
+    }
 
 
 def _taken(left: dict[str, ArbiterLine], arbiter: Arbiter, names: Iterable[str]) -> ArbiterLine | None:

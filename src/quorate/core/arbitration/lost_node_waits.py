@@ -42,8 +42,6 @@ from quorate.model.ids import MILLISECOND, SECOND
 
 NEVER = 1 << 62  # the end of a wait that no time ends
 
-# ---- manager grace (controller/absence) ------------------------------------------------------------------------------
-
 
 def manager_grace_until(gone_at: int, grace_ms: int) -> int:
     """The end of the wait for a manager that its supervisor starts again. Until then its node counts as online, and after it as lost.
@@ -51,10 +49,10 @@ def manager_grace_until(gone_at: int, grace_ms: int) -> int:
     return gone_at + grace_ms * MILLISECOND
 
 
-# ---- engine restart (manager/engine_restarts) ------------------------------------------------------------------------
-
 ENGINE_GRACE_MS = 5_000  # by then the node's manager, which is in no view, begins to stop what it runs
-SIGN_NS = 3 * SECOND  # so long a sign counts: a kernel may refuse only one packet in a second; then the new engine joins
+SIGN_NS = (
+    3 * SECOND
+)  # so long a sign counts: a kernel may refuse only one packet in a second; then the new engine joins
 STEADY_NS = 60 * SECOND  # a node that has been back for so long gets the whole wait again
 ENDS_MAX = 5  # after more losses without being steady in between, a node is not waited for, even in an engine change
 
@@ -76,10 +74,12 @@ def engine_restart_until(lost_at: int, grace_ns: int, spent_ns: int, sign_at: in
     return min(engine_restart_latest(lost_at, grace_ns, spent_ns), sign_at + SIGN_NS)
 
 
-# ---- engine change (manager/engine_restarts) -------------------------------------------------------------------------
-
-CHANGE_LEAD_NS = 1500 * MILLISECOND  # from the word to the change: everybody has heard of it by then; the supervisors look twice a second
-CHANGE_AWAY_NS = 15 * SECOND  # from the change on, a node may keep its services without a group: for the way there and back
+CHANGE_LEAD_NS = (
+    1500 * MILLISECOND
+)  # from the word to the change: everybody has heard of it by then; the supervisors look twice a second
+CHANGE_AWAY_NS = (
+    15 * SECOND
+)  # from the change on, a node may keep its services without a group: for the way there and back
 
 
 def engine_change_until(told_at: int, token_ms: int, stops_ms: int) -> int:
@@ -89,28 +89,22 @@ def engine_change_until(told_at: int, token_ms: int, stops_ms: int) -> int:
     return own_end + CHANGE_LEAD_NS + (token_ms + stops_ms) * MILLISECOND
 
 
-# ---- takeover delay (arbitration/machine) ----------------------------------------------------------------------------
-
-
 def takeover_delay_until(lost_at: int, word: str, postponing: Iterable[Arbiter]) -> int:
     """The end of the wait that arbiters of the kinds `delay` and `manual` ask for. `word` is the operator's: "now", "no", or ""."""
     if word == "now":
         return 0
     if word == "no":
         return NEVER
-    ends = (NEVER if each.kind == "manual" else lost_at + each.number("takeover_ms") * MILLISECOND for each in postponing)
+    ends = (
+        NEVER if each.kind == "manual" else lost_at + each.number("takeover_ms") * MILLISECOND for each in postponing
+    )
     return max((0, *ends))
-
-
-# ---- never seen (controller/absence) ---------------------------------------------------------------------------------
 
 
 def never_seen_until(started_at: int, dc_deadtime_ms: int) -> int:
     """The end of the wait for nodes that have not appeared since the cluster started. `started_at`: when the DC's manager started."""
     return started_at + dc_deadtime_ms * MILLISECOND
 
-
-# ---- quorum regained (controller/absence) ----------------------------------------------------------------------------
 
 REGAINED_TOKENS = 2  # links that come back together have proved themselves within so many tokens of each other
 
@@ -120,18 +114,16 @@ def quorum_regained_until(regained_at: int, token_ms: int) -> int:
     return regained_at + REGAINED_TOKENS * token_ms * MILLISECOND
 
 
-# ---- rejoin (controller/absence) -------------------------------------------------------------------------------------
-
-
 def rejoin_until(planned_at: int, dc_deadtime_ms: int) -> int:
     """The end of the wait for a node that left the cluster while services ran on there. `planned_at`: when a graph of this DC first wanted
     to fence it. Until then the scheduler leaves the node alone. A new DC begins the wait again."""
     return planned_at + dc_deadtime_ms * MILLISECOND
 
 
-# ---- late order (fencing/race) ---------------------------------------------------------------------------------------
-
-HANGS_MS, HANGS_TIMES = 15_000, 2  # an order hangs after the longer of: this time, and so many times what its device may need
+HANGS_MS, HANGS_TIMES = (
+    15_000,
+    2,
+)  # an order hangs after the longer of: this time, and so many times what its device may need
 
 
 def late_order_until(begun_at: int, device_ms: int, delay_ms: int) -> int:
@@ -139,8 +131,6 @@ def late_order_until(begun_at: int, device_ms: int, delay_ms: int) -> int:
     hanging. The wait also ends with the order's result."""
     return begun_at + (max(HANGS_MS, HANGS_TIMES * device_ms) + max(0, delay_ms)) * MILLISECOND
 
-
-# ---- boot after a late order (fencing/race) --------------------------------------------------------------------------
 
 NOTICE_TOKENS, NOTICE_NS = 3, 2 * SECOND
 BOOT_RESERVE_NS = 5 * SECOND
@@ -156,17 +146,11 @@ def late_order_boot_until(begun_at: int, ended_at: int) -> int:
     return ended_at + (ended_at - begun_at) + BOOT_RESERVE_NS
 
 
-# ---- lapse (manager/watchdog_waits) ----------------------------------------------------------------------------------
-
-
 def lapse_until(renewed_until: int, granted_at: int, wait_ms: int) -> int:
     """The expiry of a lost node's promise. It counts from the last instant at which the node could have been renewed: by a member of this
     partition, or by an arbiter before it granted to this partition. Without fencing the DC then takes the node for off. With fencing this
     wait delays no device: it is the last way to fence, after all of them."""
     return max(renewed_until, granted_at) + wait_ms * MILLISECOND
-
-
-# ---- which step waits for what ---------------------------------------------------------------------------------------
 
 
 def postponed(takeover_delayed: Iterable[str], engine_awaited: Iterable[str]) -> tuple[str, ...]:

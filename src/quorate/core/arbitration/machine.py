@@ -114,7 +114,9 @@ class Arbitration:
         self.electorate = electorate
         self.leaving: frozenset[str] = frozenset()
         self.coming: dict[str, int] = {}  # name -> votes by the next settings
-        self._second: dict[str, str] = {}  # name -> another one, under which older members count the next settings' votes (`_tell`)
+        self._second: dict[
+            str, str
+        ] = {}  # name -> another one, under which older members count the next settings' votes (`_tell`)
         self.version = 0
         self.facts = NO_FACTS
         self.lost_at: dict[tuple[str, str], int] = {}  # (node, boot id) -> BOOTTIME ns at which its loss was agreed
@@ -130,7 +132,9 @@ class Arbitration:
         self._all_have = all_have
         self._wall = wall
         self._given = {each.name: each for each in arbiters}
-        self._moved: set[str] = set()  # names that stand, or stood, for others than the settings with which this manager began
+        self._moved: set[str] = (
+            set()
+        )  # names that stand, or stood, for others than the settings with which this manager began
         self._lines = {a.name: ArbiterLine(arbiter=a) for a in arbiters if a.nature is not Nature.POSTPONE}
         self._postponing = tuple(a for a in arbiters if a.nature is Nature.POSTPONE)
         self._alarmed: set[tuple[str, str]] = set()
@@ -159,17 +163,19 @@ class Arbitration:
         `leaving` are those of `arbiters` that count for the former only, and `coming` are asked, too, for the next only. One that is
         in both gets other votes, and is asked once, under its present name."""
         self.arbiters, self.electorate, self.leaving = arbiters, electorate, leaving
-        present = {each.name: next((other.name for other in arbiters if each.is_one_with(other)), each.name) for each in coming}
+        present = {
+            each.name: next((other.name for other in arbiters if each.is_one_with(other)), each.name) for each in coming
+        }
         self.coming = {present[each.name]: each.weight for each in coming}
         self._second = {name: second for second, name in present.items() if name != second}
         asked = (*arbiters, *(each for each in coming if present[each.name] == each.name))
-        self._moved |= {each.name for each in asked if not (each.name in self._given and self._given[each.name].is_one_with(each))}
+        self._moved |= {
+            each.name for each in asked if not (each.name in self._given and self._given[each.name].is_one_with(each))
+        }
         self._lines = lines_of([each for each in asked if each.nature is not Nature.POSTPONE], self._lines)
         self._postponing = tuple(each for each in arbiters if each.nature is Nature.POSTPONE)
         self._recount(now)
         self.version += 1
-
-    # ---- what others ask --------------------------------------------------------------------------------------------
 
     @property
     def moment_ms(self) -> int:
@@ -203,11 +209,18 @@ class Arbitration:
             elif thinking and len(line.words) < len(self.facts.members):
                 unheard.append(name)
             else:
-                objections.append(f"{name}:{'objects' if heard is not None and heard.verdict is Verdict.OBJECTS else 'silent'}")
+                objections.append(
+                    f"{name}:{'objects' if heard is not None and heard.verdict is Verdict.OBJECTS else 'silent'}"
+                )
         return Standing(
-            granted=granted, leaving=going, coming=arriving, awaited=awaited, objections=tuple(objections), unheard=tuple(unheard),
+            granted=granted,
+            leaving=going,
+            coming=arriving,
+            awaited=awaited,
+            objections=tuple(objections),
+            unheard=tuple(unheard),
             grace=thinking,
-        )  # fmt: skip
+        )
 
     @property
     def needed_token(self) -> int:
@@ -260,8 +273,6 @@ class Arbitration:
             if line.arbiter.switch("reboot"):
                 return objection
         return ""
-
-    # ---- inputs -----------------------------------------------------------------------------------------------------
 
     def pass_time(self, now: int) -> None:
         """Stop counting what has run out. This comes before anything else at each event."""
@@ -318,7 +329,11 @@ class Arbitration:
         self._armed, self.continuity.exclusive_until = quorate, exclusive_until
 
     def _note_continuity(self, now: int) -> None:
-        ends = [line.heard.until for line in self._lines.values() if line.votes and line.heard is not None and line.heard.counts(now)]
+        ends = [
+            line.heard.until
+            for line in self._lines.values()
+            if line.votes and line.heard is not None and line.heard.counts(now)
+        ]
         if self._is_quorate and self.facts.synced and ends and self.facts.votes < self.electorate.needed:
             self.continuity.note(now, leases_until=min(ends))
         else:
@@ -371,7 +386,12 @@ class Arbitration:
         if line.votes:
             line.words.clear()
         line.words[entry.holder] = ArbiterWord(
-            verdict=verdict, until=until, token=entry.token, holder=entry.holder, detail=entry.detail, lineage=entry.lineage
+            verdict=verdict,
+            until=until,
+            token=entry.token,
+            holder=entry.holder,
+            detail=entry.detail,
+            lineage=entry.lineage,
         )
         line.heard = max(line.words.values(), key=lambda word: word.until)
         if verdict is Verdict.GRANTED:
@@ -414,8 +434,6 @@ class Arbitration:
                 line.is_holder = False
         return self._drain()
 
-    # ---- asking -----------------------------------------------------------------------------------------------------
-
     def _needs(self, facts: ArbitrationFacts) -> bool:
         """Whether arbiters' words matter to the members now."""
         return facts.synced and (bool(facts.lost) or not facts.complete)
@@ -440,7 +458,9 @@ class Arbitration:
         facts = self.facts
         if not votes_of(line) or self._within_reach(line, votes_of, now) < needed:
             return False  # it would not be enough: leave it to the others
-        return line.arbiter.hold or facts.votes < needed or (not facts.complete and facts.votes - facts.largest < needed)
+        return (
+            line.arbiter.hold or facts.votes < needed or (not facts.complete and facts.votes - facts.largest < needed)
+        )
 
     def _within_reach(self, line: ArbiterLine, votes_of: Callable[[ArbiterLine], int], now: int) -> int:
         """The votes that this side may come to with this arbiter's: without those that are silent, and without those before it in the
@@ -515,7 +535,9 @@ class Arbitration:
             is_renewal = self.renewal_interval_ns > 0 and self.facts.votes < self.electorate.needed
             line.next_at = now + (min(interval, self.renewal_interval_ns) if is_renewal else interval)
         elif line.is_holder and is_counted:
-            if line.arbiter.name not in self._second:  # else it runs out: of two words that take it back one may be lost
+            if (
+                line.arbiter.name not in self._second
+            ):  # else it runs out: of two words that take it back one may be lost
                 self._withdraw(line)  # first nobody here counts it any more
             line.next_at = now + RETRY_NS
         elif line.is_holder and not self._is_counted_elsewhere(line, now):
@@ -536,7 +558,11 @@ class Arbitration:
             return False
         leaving = [other for other in self._lines.values() if self._votes_before(other)]
         lineage = self._lineage_for(line, Operation.ACQUIRE, now)
-        accepted = (other for other in leaving if other.heard is not None and other.heard.counts(now) and other.heard.lineage >= lineage)
+        accepted = (
+            other
+            for other in leaving
+            if other.heard is not None and other.heard.counts(now) and other.heard.lineage >= lineage
+        )
         return self.facts.votes + sum(map(self._votes_before, accepted)) < former.needed
 
     def _ask(self, line: ArbiterLine, operation: Operation, now: int) -> None:
@@ -572,7 +598,9 @@ class Arbitration:
             return lineage
         known = max(self._trusted_lineage, line.accepted_lineage)
         earlier = takewhile(lambda other: other is not line, self._lines.values())
-        words = [other.heard for other in earlier if other.votes and other.heard is not None and other.heard.counts(now)]
+        words = [
+            other.heard for other in earlier if other.votes and other.heard is not None and other.heard.counts(now)
+        ]
         may_raise = operation is Operation.RENEW and all(word.lineage >= self._durable_lineage for word in words)
         return min(lineage, max(known, self._durable_lineage) if may_raise else known)
 
@@ -583,14 +611,14 @@ class Arbitration:
     def _is_counted_elsewhere(self, line: ArbiterLine, now: int) -> bool:
         """Whether the grant, were it given to another side now, would count on two: by a member that has not heard yet that it is
         taken back, or by one that this node has lost and that may not have noticed."""
-        is_void = bool(line.taken_back_at) and not line.until and self._all_have(line.taken_back_at)  # none on its way, either
+        is_void = (
+            bool(line.taken_back_at) and not line.until and self._all_have(line.taken_back_at)
+        )  # none on its way, either
         return now < line.lost_until or bool(line.told) and not is_void and now < line.told_until
 
     def _withdraw(self, line: ArbiterLine) -> None:
         entry = entries.ArbiterGrant(arbiter=line.arbiter.name, key=0, verdict=Verdict.FREE.value, detail="not needed")
         self._out.append(fx.Log(entry=entry))
-
-    # ---- answers ----------------------------------------------------------------------------------------------------
 
     def _take(self, line: ArbiterLine, asked: PendingQuestion, answer: ArbiterAnswer, now: int) -> None:
         """What an answer changes here, and what of it the others must hear."""
@@ -612,7 +640,9 @@ class Arbitration:
         if silent and self._needs(self.facts):
             line.next_at = min(line.next_at, now + line.arbiter.interval_ms * MILLISECOND // 2)
 
-    def _take_vote(self, line: ArbiterLine, asked: PendingQuestion, answer: ArbiterAnswer, operation: Operation, now: int) -> None:
+    def _take_vote(
+        self, line: ArbiterLine, asked: PendingQuestion, answer: ArbiterAnswer, operation: Operation, now: int
+    ) -> None:
         if answer.verdict is Verdict.SILENT:
             return
         may_tell = self._may_tell(line, answer, now)
@@ -633,7 +663,10 @@ class Arbitration:
             return
         is_own = answer.verdict is Verdict.HELD and answer.holder == self.node
         if operation is Operation.RENEW and is_own and answer.token != asked.question.token:
-            line.token, line.next_at = answer.token, now  # a question to acquire was carried out late: go on with its token
+            line.token, line.next_at = (
+                answer.token,
+                now,
+            )  # a question to acquire was carried out late: go on with its token
             return
         if answer.verdict is Verdict.GRANTED:
             line.token, line.accepted_lineage = answer.token, max(line.accepted_lineage, asked.question.lineage)
@@ -682,7 +715,9 @@ class Arbitration:
         until = asked.asked_at + msgspec.structs.replace(line.arbiter, lease_ms=lease_ms).counted_ms * MILLISECOND
         if answer.verdict in POSITIVE:
             if lease_ms < self.lease_ms(line.arbiter):
-                line.next_at = now  # the token has grown since: what the others have heard before counts longer than this would
+                line.next_at = (
+                    now  # the token has grown since: what the others have heard before counts longer than this would
+                )
                 return
             if until <= now:
                 return  # it took so long that nothing is left of it
@@ -700,7 +735,9 @@ class Arbitration:
             lineage=asked.question.lineage if answer.verdict is Verdict.GRANTED else 0,
             unsettles=self._unsettled_by(line, answer.token, now) if answer.verdict is Verdict.GRANTED else (),
         )
-        if second := self._second.get(word.arbiter):  # members of rule 7 and before count one that gets other votes under two names
+        if second := self._second.get(
+            word.arbiter
+        ):  # members of rule 7 and before count one that gets other votes under two names
             self._out.append(fx.Log(entry=msgspec.structs.replace(word, arbiter=second)))
         self._out.append(fx.Log(entry=word))
 
@@ -710,11 +747,11 @@ class Arbitration:
         The same token, or the next, shows that nobody had it. A node that left with services is suspected only if the token has jumped:
         after a restart of the whole cluster nothing is known, and it would be fenced for that."""
         is_only_voter = sum(other.votes for other in self._lines.values()) == 1
-        if not self.may_be_overtaken(now) or (is_only_voter and line.counted_token and 0 <= token - line.counted_token <= 1):
+        if not self.may_be_overtaken(now) or (
+            is_only_voter and line.counted_token and 0 <= token - line.counted_token <= 1
+        ):
             return ()
         return (*self.facts.settled, *(self.facts.holding if line.counted_token else ()))
-
-    # ---- postponing -------------------------------------------------------------------------------------------------
 
     def postponed_until(self, lost: LostNode) -> int:
         return waits.takeover_delay_until(self.lost_at.get(lost.boot, 0), lost.word, self._postponing)
@@ -746,8 +783,6 @@ class Arbitration:
                     arbiter=arbiter.name,
                     until="" if until >= NEVER else str(self._wall() + (until - now) // SECOND),
                 )
-
-    # ---- time -------------------------------------------------------------------------------------------------------
 
     def _instants(self, now: int) -> list[int]:
         """What lies ahead by which rights may change."""

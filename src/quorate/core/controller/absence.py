@@ -37,7 +37,9 @@ class Absence:
         self.began: int | None = None
         self.awaits_lapse = False
         self._lapsing: set[tuple[str, str]] = set()  # (node, boot id) whose PeerLapsed is on its way
-        self._spared: frozenset[str] = frozenset()  # lost nodes of which the scheduler was told last that they may come back
+        self._spared: frozenset[str] = (
+            frozenset()
+        )  # lost nodes of which the scheduler was told last that they may come back
         self._could_fence = True  # when the members were agreed on last
         self._gained_at: int | None = None  # ns at which this side got the right to fence
         self._patience_set = 0
@@ -59,8 +61,6 @@ class Absence:
     def retire(self) -> None:
         self._lapsing.clear()
 
-    # ---- patience ---------------------------------------------------------------------------------------------------
-
     def is_patient(self, situation: ev.Situation, options: ClusterOptions, now: int, state: ReplicatedState) -> bool:
         """Nodes never seen are given `dc-deadtime` from this manager's start to appear."""
         if self.began is None:
@@ -77,14 +77,17 @@ class Absence:
     def _patience_end(self, options: ClusterOptions) -> int:
         return waits.never_seen_until(self.began or 0, options.dc_deadtime_ms)
 
-    def is_held_back(self, node: str, situation: ev.Situation, now: int, state: ReplicatedState, *, patient: bool) -> bool:
+    def is_held_back(
+        self, node: str, situation: ev.Situation, now: int, state: ReplicatedState, *, patient: bool
+    ) -> bool:
         """Whether nothing may be done against this absent node yet. `patient`: what `is_patient` says."""
         has_regained = self._gained_at is not None and now < waits.quorum_regained_until(self._gained_at, self.token_ms)
         return not situation.rights.fence or waits.holds_back(
-            state.presence(node), is_postponed=node in situation.postponed, awaits_never_seen=patient, has_regained_quorum=has_regained
+            state.presence(node),
+            is_postponed=node in situation.postponed,
+            awaits_never_seen=patient,
+            has_regained_quorum=has_regained,
         )
-
-    # ---- who is spared ----------------------------------------------------------------------------------------------
 
     def spare(self, situation: ev.Situation, now: int, state: ReplicatedState) -> frozenset[str]:
         """The scheduler is told of these now."""
@@ -103,14 +106,14 @@ class Absence:
         held_back |= lost & {*situation.unproven} if situation.rights.fence else set()
         return frozenset(held_back - state.being_fenced)
 
-    # ---- without fencing --------------------------------------------------------------------------------------------
-
     @property
     def is_lapsing(self) -> bool:
         """Word that a node is off is on its way."""
         return bool(self._lapsing)
 
-    def lapse(self, situation: ev.Situation, options: ClusterOptions, now: int, state: ReplicatedState, patient: bool) -> None:
+    def lapse(
+        self, situation: ev.Situation, options: ClusterOptions, now: int, state: ReplicatedState, patient: bool
+    ) -> None:
         """Take for off who may be."""
         self.awaits_lapse = False
         if not situation.absent or not situation.rights.fence or options.stonith_enabled:
@@ -148,7 +151,6 @@ class Absence:
         self._lapsing.discard((entry.node, entry.boot_id))
 
 
-# ---- the grace of a manager that is gone -----------------------------------------------------------------------------
 # Nodes whose manager is gone while they are up: how long nothing is done about them.
 # Every node counts this grace, so that a change of DC does not prolong it.
 
@@ -195,7 +197,6 @@ class ManagerGrace:
         self._lapsed.clear()
 
 
-# ---- the wait for a node that left with services ---------------------------------------------------------------------
 # Who left the cluster while services ran there is given `dc-deadtime` to come back before it is fenced for them.
 # The services are managed again, and the node is still away: somebody gives it up, or its new software is just starting and the command
 # came a little early. Nothing is urgent: what ran there runs on. Meanwhile it is left alone, and everything else goes on. Whoever wants

@@ -86,7 +86,11 @@ class Backoff:
 
     def until(self, action: Action, now: int) -> int:
         """The time at which the action may begin; 0 if it may at once."""
-        if action.operation in _NEVER_HELD or action.kind is not ActionKind.RESOURCE and action.operation != "clear_failcount":
+        if (
+            action.operation in _NEVER_HELD
+            or action.kind is not ActionKind.RESOURCE
+            and action.operation != "clear_failcount"
+        ):
             return 0
         place = place_of(action)
         refused = self._refused.get(place)

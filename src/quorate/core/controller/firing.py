@@ -29,7 +29,6 @@ from .backoff import Backoff, place_of
 from .requests import action_request, operation_identity
 from .transition import Flight, Transition, executor_of, fence_action, is_fencing
 
-# ---- late notifications ----------------------------------------------------------------------------------------------
 # Notifications that no graph has any more: of what ended under a former DC, or in a transition that was given up.
 # They are asked for before anything else of the new transition, so each instance hears of the past before it is told to act.
 
@@ -62,12 +61,18 @@ def belated(
             number += 1
             meta = about.meta | {"notify_type": "post", "notify_operation": about.operation, "on_node": node}
             yield msgspec.structs.replace(
-                about, key=f"{number}:{tail}", node=node, executor=executor, resource=resource, operation="notify", meta=meta,
-                target_rc=0, start_delay_ms=0,
-            )  # fmt: skip
+                about,
+                key=f"{number}:{tail}",
+                node=node,
+                executor=executor,
+                resource=resource,
+                operation="notify",
+                meta=meta,
+                target_rc=0,
+                start_delay_ms=0,
+            )
 
 
-# ---- adoption of what is under way -----------------------------------------------------------------------------------
 # What was under way when a graph was made, and what becomes of it in the new transition.
 # Decided here: which request of before an action of the graph is. The scheduler has marked what it has seen under way in the status; what
 # the status does not show (notifications, monitors, what is not to be shown) is recognised by what it does.
@@ -114,9 +119,6 @@ def take_over(transition: Transition, pending: Mapping[str, ActionRequest], ende
     return ended <= known
 
 
-# ---- beginning actions -----------------------------------------------------------------------------------------------
-
-
 PAUSE_TIMER = "controller-pause"
 
 
@@ -138,7 +140,9 @@ class Firing:
         self.in_transit.clear()
         self.pause_at = 0
 
-    def begin(self, transition: Transition, situation: ev.Situation, state: ReplicatedState, ended: frozenset[str]) -> bool:
+    def begin(
+        self, transition: Transition, situation: ev.Situation, state: ReplicatedState, ended: frozenset[str]
+    ) -> bool:
         """Take over what is under way, and tell what is owed. `ended`: keys of what has come to its expected end since the graph was
         asked for. Whether the graph knows of all that."""
         self._adoptable = adoptable(state.pending)
@@ -151,7 +155,9 @@ class Firing:
         self._out += self._fencer.want_only(transition.fencing_targets())
         return knows_all
 
-    def fire(self, transition: Transition, situation: ev.Situation, now: int, state: ReplicatedState, patient: bool) -> None:
+    def fire(
+        self, transition: Transition, situation: ev.Situation, now: int, state: ReplicatedState, patient: bool
+    ) -> None:
         def may_fire(action: Action) -> bool:
             return is_allowed(action) and not self._pauses_now(action, now)
 
@@ -164,7 +170,9 @@ class Firing:
                 return transition.is_done_on(action.node or "") and not _is_busy(action.node or "", state)
             if is_fencing(action):
                 target = action.node or ""
-                return may_end_itself(situation, target) or not self._absence.is_held_back(target, situation, now, state, patient=patient)
+                return may_end_itself(situation, target) or not self._absence.is_held_back(
+                    target, situation, now, state, patient=patient
+                )
             if action.kind is ActionKind.RESOURCE and not requests.is_delete(action):
                 if patient and not situation.rights.take_over and requests.needs_takeover(action):
                     return False
@@ -224,7 +232,11 @@ class Firing:
 
     def _request(self, transition: Transition, action: Action, key: str, state: ReplicatedState) -> None:
         request = requests.action_request(action, key)
-        if request.operation == "monitor" and not request.interval_ms and 0 <= self.cleared_at < state.cib.version.epoch:
+        if (
+            request.operation == "monitor"
+            and not request.interval_ms
+            and 0 <= self.cleared_at < state.cib.version.epoch
+        ):
             request = msgspec.structs.replace(request, meta={**request.meta, entries.AS_STARTED: "true"})
         is_later = request.interval_ms > 0 and request.start_delay_ms > 0  # by interval-origin perhaps in a day
         pending = self._adoptable.pop(identity(request), None)

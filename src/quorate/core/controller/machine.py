@@ -106,8 +106,6 @@ class Controller(ManagerPart):
         self._ended: set[str] = set()  # keys of what has come to its expected end while the scheduler runs
         self._gathering_since = 0  # ns of the first event since the last run, 0: none waits
 
-    # ---- what others ask --------------------------------------------------------------------------------------------
-
     @property
     def token_ms(self) -> int:
         """The silence after which a node counts as lost."""
@@ -141,8 +139,6 @@ class Controller(ManagerPart):
     def options(self, state: ReplicatedState) -> ClusterOptions:
         return options_at(state.cib, self._wall.local)
 
-    # ---- the one entry ----------------------------------------------------------------------------------------------
-
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> list[fx.Effect]:
         now, state = moment.now, moment.state
         self._now = now
@@ -168,8 +164,6 @@ class Controller(ManagerPart):
         if self._active:
             self._advance(now, state)
         return self._effects.take()
-
-    # ---- the situation ----------------------------------------------------------------------------------------------
 
     def _situation_changed(self, situation: ev.Situation, now: int, state: ReplicatedState) -> None:
         before, self.situation = self.situation, situation
@@ -200,9 +194,18 @@ class Controller(ManagerPart):
         def facts(situation: ev.Situation) -> tuple[object, ...]:
             rights = situation.rights
             return (
-                situation.online, situation.graced, situation.absent, situation.boot_ids, situation.synced,
-                rights.keep, rights.fence, rights.quorate, rights.policy, rights.deliberating, situation.postponed,
-            )  # fmt: skip
+                situation.online,
+                situation.graced,
+                situation.absent,
+                situation.boot_ids,
+                situation.synced,
+                rights.keep,
+                rights.fence,
+                rights.quorate,
+                rights.policy,
+                rights.deliberating,
+                situation.postponed,
+            )
 
         return facts(before) != facts(after)
 
@@ -234,8 +237,6 @@ class Controller(ManagerPart):
         for name in (RECHECK_TIMER, RETRY_TIMER, PATIENCE_TIMER, GUARD_TIMER, MOMENT_TIMER, PAUSE_TIMER, AWAY_TIMER):
             self._effects.cancel_timer(name)
 
-    # ---- what the log says ------------------------------------------------------------------------------------------
-
     def _applied(self, event: ev.Applied, now: int, state: ReplicatedState) -> None:
         entry = event.entry
         self._count(event, now, state)
@@ -246,7 +247,11 @@ class Controller(ManagerPart):
                 if event.rc == 0 and event.changed:  # agents write the same attribute at each monitor
                     self._want(f"{entry.kind} by {entry.client or entry.user or entry.origin}", AWAIT, calm=True)
             case entries.AttributeUpdate():
-                if not self._confirm_key(entry.request) and event.changed and not is_private_on(state.cib, entry.node, entry.name):
+                if (
+                    not self._confirm_key(entry.request)
+                    and event.changed
+                    and not is_private_on(state.cib, entry.node, entry.name)
+                ):
                     self._want(f"attribute {entry.name} of {entry.node}", AWAIT)
             case entries.ActionRequest():
                 self._firing.in_transit.discard(entry.key)
@@ -293,9 +298,13 @@ class Controller(ManagerPart):
             case entries.ActionResult(rc=status.RC_REFUSED):
                 self._backoff.refuse(event.entry, now)
             case entries.Change() if event.rc == 0 and event.changed:
-                writers = {request.resource for request in state.pending.values() if request.executor == event.entry.origin}
+                writers = {
+                    request.resource for request in state.pending.values() if request.executor == event.entry.origin
+                }
                 self._backoff.spare(own=writers)  # somebody may have mended it
-            case entries.HistoryCleared(failcounts=True, history=True, fences=False) if not requests.is_forgotten(event.entry):
+            case entries.HistoryCleared(failcounts=True, history=True, fences=False) if not requests.is_forgotten(
+                event.entry
+            ):
                 self._backoff.forget(event.entry)  # somebody wants to see it tried
                 self._firing.cleared_at = state.cib.version.epoch
             case _:
@@ -370,7 +379,9 @@ class Controller(ManagerPart):
         if meets(entry) and entry.operation != "migrate_from":
             self._want(f"{entry.resource} is connected, and what runs there is looked for", AWAIT)
         elif parts(entry):
-            self._dirty = self._dirty or f"the connection to {entry.resource} was stopped"  # the present graph may start it again
+            self._dirty = (
+                self._dirty or f"the connection to {entry.resource} was stopped"
+            )  # the present graph may start it again
 
     def _fenced(self, entry: entries.FenceResult, state: ReplicatedState) -> None:
         flight = self.transition.flight_of(fence_key(entry.target, entry.action)) if self.transition else None
@@ -436,8 +447,6 @@ class Controller(ManagerPart):
             self._want(f"an entry was lost: {event.cause}", AT_ONCE)
             self._effects.set_timer(RETRY_TIMER, self._not_before)
 
-    # ---- time -------------------------------------------------------------------------------------------------------
-
     def _timer(self, name: str, now: int, state: ReplicatedState) -> None:
         if not self._active:
             return
@@ -456,8 +465,6 @@ class Controller(ManagerPart):
                 self._want("a node that left with services has had its time to come back", AWAIT)
             self._await_return(now)
         # the others only make `_advance` look again
-
-    # ---- scheduling -------------------------------------------------------------------------------------------------
 
     def _want(self, reason: str, urgency: str, *, calm: bool = False) -> None:
         """Something changed: the present plan is no longer right. `calm`: others of its kind may be put together."""
@@ -486,7 +493,9 @@ class Controller(ManagerPart):
                 self.transition.leave(key)  # its node is off: no result will come
             if moving:
                 self._firing.fire(self.transition, situation, now, state, patient)
-        if over := self._absence.no_longer_spared(situation, now, state):  # after that: a fencing that may begin waits for no new plan
+        if over := self._absence.no_longer_spared(
+            situation, now, state
+        ):  # after that: a fencing that may begin waits for no new plan
             self._want(f"{' '.join(sorted(over))} is not waited for any longer", AWAIT)
         if self.transition is not None:
             if self.transition.is_aborted and not self._awaits_a_moment(self.transition, now):
@@ -496,7 +505,9 @@ class Controller(ManagerPart):
                 self._end_transition()
                 if unwatched:  # Pacemaker's graphs count on the monitors of before, which a demotion has ended
                     self._want("a resource in a new role has no monitor yet", AWAIT)
-                elif not self._firing.in_transit and any(firing.belated(state.owed, state.pending, (), serving(situation, state), "")):
+                elif not self._firing.in_transit and any(
+                    firing.belated(state.owed, state.pending, (), serving(situation, state), "")
+                ):
                     self._want("instances are to be told what has become of others", AWAIT)
         if not self._dirty or self._running or self.transition is not None or not moving or now < self._not_before:
             return
@@ -569,7 +580,11 @@ class Controller(ManagerPart):
             if message not in self._warned:  # told once, not with each later change
                 self._effects.report("warning", "scheduler", text=message)
         self._warned = event.messages
-        said = self._failing.succeeded(state) if event.graph is not None else self._failing.failed(state, event.error, event.input_name)
+        said = (
+            self._failing.succeeded(state)
+            if event.graph is not None
+            else self._failing.failed(state, event.error, event.input_name)
+        )
         if said is not None:
             self._effects.log(said)
         if event.graph is None:
@@ -642,8 +657,6 @@ class Controller(ManagerPart):
             left=str(transition.left),
             reason=transition.abort_reason,
         )
-
-    # ---- reports and names ------------------------------------------------------------------------------------------
 
     def _tell_habit(self, action: Action, times: int) -> None:
         self._effects.report(

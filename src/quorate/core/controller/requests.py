@@ -36,7 +36,11 @@ def operation_identity(request: entries.ActionRequest) -> tuple[str, str, str, s
 
 def needs_takeover(action: Action) -> bool:
     """Whether it brings to life what an absent node may still hold; fence devices are free of that, and so is what requires less."""
-    return action.operation in ("start", "promote", "migrate_from") and action.resource_class != "stonith" and not requires_less(action)
+    return (
+        action.operation in ("start", "promote", "migrate_from")
+        and action.resource_class != "stonith"
+        and not requires_less(action)
+    )
 
 
 def requires_less(action: Action) -> bool:
@@ -113,7 +117,9 @@ def is_of_nobody(result: entries.ActionResult, state: ReplicatedState) -> bool:
 
 
 def forgotten(result: entries.ActionResult) -> entries.HistoryCleared:
-    return entries.HistoryCleared(request=f"{_FORGOTTEN}{result.key}", node=result.node, resource=result.resource, exact=True)
+    return entries.HistoryCleared(
+        request=f"{_FORGOTTEN}{result.key}", node=result.node, resource=result.resource, exact=True
+    )
 
 
 def is_forgotten(cleared: entries.HistoryCleared) -> bool:
@@ -166,12 +172,14 @@ def fence_cause(action: Action, state: ReplicatedState) -> Said:
 
 
 _OF_PRESENCE = {
-    "lost": "reasons.gone", "unseen": "reasons.unseen", "graced": "reasons.manager-gone", "joining": "reasons.not-joined",
+    "lost": "reasons.gone",
+    "unseen": "reasons.unseen",
+    "graced": "reasons.manager-gone",
+    "joining": "reasons.not-joined",
     "online": "reasons.demanded",
-}  # fmt: skip
+}
 
 
-# ---- actions without an answer ---------------------------------------------------------------------------------------
 # Actions whose executor gives no answer: they count as timed out. Absent nodes are left to fencing.
 
 

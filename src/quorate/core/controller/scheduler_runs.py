@@ -42,7 +42,6 @@ class Recheck(msgspec.Struct):
         return min(times, default=None)
 
 
-# ---- a scheduler that fails ------------------------------------------------------------------------------------------
 # A scheduler that fails again and again: nothing is started, moved or recovered then, so every node tells people.
 # The DC says it by a private attribute of its own, with what is known: the input, the error, and which changes came since the last run
 # that succeeded. The attribute goes with the next run that does.
@@ -85,12 +84,19 @@ class Failing(msgspec.Struct):
             return "The configuration is the one that could be planned before, so look at the status in it and at `quorate history`"
         author = " ".join(
             f"{word} {value}"
-            for word, name in (("by", "update-user"), ("with", "update-client"), ("on", "update-origin"), ("at", "cib-last-written"))
+            for word, name in (
+                ("by", "update-user"),
+                ("with", "update-client"),
+                ("on", "update-origin"),
+                ("at", "cib-last-written"),
+            )
             if (value := cib.root.get(name))
         )
         last = f"The configuration was last changed {author}. " if author else ""
         if self.planned < 0:
-            return f"{last}Look for what is wrong in `quorate history`, and go back with `quorate history restore NUMBER`"
+            return (
+                f"{last}Look for what is wrong in `quorate history`, and go back with `quorate history restore NUMBER`"
+            )
         return (
             f"{last}Change {self.planned} could still be planned: `quorate history diff {self.planned}` tells what came since, "
             f"`quorate history restore {self.planned}` takes it back"

@@ -23,7 +23,14 @@ def restoring_entries(cib: Cib, situation: ev.Situation, wall: int, run: str) ->
         request, xml = f"held-tickets:{node}:{run}", unexpired_tickets(text, wall)
         if xml is not None and cib.status.find("tickets") is None:
             change = entries.Change(
-                request=f"{request}:grant", origin=situation.node, client=CLIENT, user="", kind="create", section="status", xml=xml, at=wall
+                request=f"{request}:grant",
+                origin=situation.node,
+                client=CLIENT,
+                user="",
+                kind="create",
+                section="status",
+                xml=xml,
+                at=wall,
             )
             found.append(change)
         found.append(entries.AttributeUpdate(request=request, node=node, name=ATTRIBUTE, value=None))

@@ -82,8 +82,6 @@ class Transition:
             if not inputs:
                 self._make_ready(index)
 
-    # ---- reading ----------------------------------------------------------------------------------------------------
-
     def key(self, action: Action) -> str:
         """Pacemaker's transition key: ACTION:TRANSITION:TARGETRC:UUID."""
         return f"{action.id}:{self.number}:{target_rc(action)}:{self.uuid}"
@@ -155,8 +153,6 @@ class Transition:
         other = self._occupied.get((action.node or "", action.resource or ""))
         return other is not None and not (other.start_delay_ms and action.operation in ENDING)
 
-    # ---- what was under way before ------------------------------------------------------------------------------
-
     def adopt(self, flight: Flight) -> None:
         """Begin with an action that waits for none of its inputs, because it is under way. Before the first `fire`."""
         self._adopted.add(flight.action.id)
@@ -182,8 +178,6 @@ class Transition:
                 del self._occupied[request.node, request.resource]
             self._free((request.executor, request.operation in ENDING))
         return request
-
-    # ---- running ----------------------------------------------------------------------------------------------------
 
     def abort(self, priority: int, reason: str) -> None:
         """Begin nothing of a lower priority from now on. The greatest abort counts."""
@@ -242,8 +236,6 @@ class Transition:
         self._close(action)
         self.failed += 1
         self.abort(self.graph.synapses[self._synapse_of[action.id]].priority + 1, reason)
-
-    # ---- inside -----------------------------------------------------------------------------------------------------
 
     def _close(self, action: Action) -> None:
         flight = self.flights.pop(action.id, None)
@@ -316,9 +308,6 @@ def integer(text: str | None, default: int) -> int:
         return int(text) if text else default
     except ValueError:
         return default
-
-
-# ---- how many actions run at once ------------------------------------------------------------------------------------
 
 
 def actions_at_once(options: ClusterOptions) -> int:

@@ -29,9 +29,6 @@ class Ring(msgspec.Struct, frozen=True, order=True):
     node: int
 
 
-# ---- events ---------------------------------------------------------------------------------------------------------
-
-
 class CorosyncFound(msgspec.Struct, frozen=True):
     """Corosync answers."""
 
@@ -91,12 +88,20 @@ class Paused(msgspec.Struct, frozen=True, kw_only=True):
 
 
 Event = Union[
-    CorosyncFound, Lost, TotemChanged, MembersChanged, Received, Drained, QuorumChanged, Sent, ManagerRequest, ManagerGone,
-    ManagerBack, Paused, TimerFired,
-]  # fmt: skip
-
-
-# ---- effects --------------------------------------------------------------------------------------------------------
+    CorosyncFound,
+    Lost,
+    TotemChanged,
+    MembersChanged,
+    Received,
+    Drained,
+    QuorumChanged,
+    Sent,
+    ManagerRequest,
+    ManagerGone,
+    ManagerBack,
+    Paused,
+    TimerFired,
+]
 
 
 class JoinGroup(msgspec.Struct, frozen=True):

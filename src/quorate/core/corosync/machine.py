@@ -143,8 +143,6 @@ class CorosyncGroup:
         """Votequorum's opinion of the present ring."""
         return self._quorate
 
-    # ---- events -------------------------------------------------------------------------------------------------
-
     def handle(self, event: Event, now: int) -> list[Effect]:
         return self.handle_all((event,), now)
 
@@ -195,8 +193,6 @@ class CorosyncGroup:
                 self._stalled = False
             case _:
                 assert_never(event)
-
-    # ---- the manager --------------------------------------------------------------------------------------------
 
     def _on_request(self, request: group.EngineRequest) -> None:
         match request:
@@ -261,8 +257,6 @@ class CorosyncGroup:
             self._tell(group.EngineGone(cause=cause))
         if self._is_found:
             self._effects.append(JoinGroup())
-
-    # ---- changes ------------------------------------------------------------------------------------------------
 
     def _on_members(self, event: MembersChanged) -> None:
         if self._node not in event.members:
@@ -443,8 +437,6 @@ class CorosyncGroup:
         self._tell(group.ViewChanged(view=view))
         self._tell_room()
 
-    # ---- messages -----------------------------------------------------------------------------------------------
-
     def _on_received(self, node: int, data: bytes) -> None:
         try:
             packet = messages.decode(data)
@@ -509,8 +501,6 @@ class CorosyncGroup:
         del self._assemblies[node]
         return b"".join(assembly.parts)
 
-    # ---- sending ------------------------------------------------------------------------------------------------
-
     def _send_control(self, packet: messages.Packet) -> None:
         if len(self._control) < _CONTROL_MAX:
             self._control.append(messages.encode(packet))
@@ -554,8 +544,6 @@ class CorosyncGroup:
         if told is None or (room == 0) != (told == 0) or abs(room - told) * 4 >= ROOM_BYTES:
             self._told_room = room
             self._tell(group.FlowControl(room_bytes=room))
-
-    # ---- effects ------------------------------------------------------------------------------------------------
 
     def _tell(self, event: group.EngineEvent) -> None:
         self._effects.append(ToManager(event=event))

@@ -10,7 +10,6 @@ import msgspec
 from quorate.model.decoding import decoded
 from quorate.model.ids import ViewId
 
-# ---- packets ---------------------------------------------------------------------------------------------------------
 # What engines tell each other through Corosync's group, as msgpack.
 # Everything names the view or the ring it belongs to: Corosync may send in a new ring what was queued in the old one.
 
@@ -80,7 +79,6 @@ def decode(data: bytes) -> Packet:
     return decoded(_decoder, data)
 
 
-# ---- outgoing --------------------------------------------------------------------------------------------------------
 # What the manager asked to send, until its fate is known.
 #
 # Decided here: cutting into pieces, several small submissions in one message when they wait, how much is under way at

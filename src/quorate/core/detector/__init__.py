@@ -26,7 +26,6 @@ import msgspec
 
 from quorate.model.sentences import Said, say
 
-# ---- what was seen ---------------------------------------------------------------------------------------------------
 # What one look from outside has seen, as values. Unknown is a value of its own: a look that failed has seen nothing.
 
 
@@ -79,9 +78,6 @@ class Observation(msgspec.Struct, frozen=True, kw_only=True):
     nodes: tuple[NodeSeen, ...]
     addresses: tuple[AddressSeen, ...]
     failures: tuple[ProbeFailure, ...] = ()
-
-
-# ---- what is wrong ---------------------------------------------------------------------------------------------------
 
 
 class PluginState(enum.IntEnum):

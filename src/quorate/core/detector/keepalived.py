@@ -88,7 +88,12 @@ def _between(one: str, ours: Sequence[Instance], other: str, theirs: Sequence[In
     for mine in ours:
         for stranger in theirs:
             related = stranger.name == mine.name or set(stranger.addresses) & set(mine.addresses)
-            if not related and mine.router_id is not None and mine.router_id == stranger.router_id and mine.interface == stranger.interface:
+            if (
+                not related
+                and mine.router_id is not None
+                and mine.router_id == stranger.router_id
+                and mine.interface == stranger.interface
+            ):
                 yield _finding(
                     "router-id-clash",
                     f"{mine.name}/{stranger.name}",
@@ -120,13 +125,27 @@ def _differences(one: str, mine: Instance, other: str, partner: Instance) -> Ite
         what = say("vrrp.router-id-mismatch", instance=name, id=ours, one=one, other_id=theirs, other=other)
         yield "router-id-mismatch", what, say("vrrp.same-router-id")
     if mine.version != partner.version:
-        what = say("vrrp.version-mismatch", instance=name, version=mine.version, one=one, other_version=partner.version, other=other)
+        what = say(
+            "vrrp.version-mismatch",
+            instance=name,
+            version=mine.version,
+            one=one,
+            other_version=partner.version,
+            other=other,
+        )
         yield "vrrp-version-mismatch", what, say("vrrp.same-version")
     if mine.authentication != partner.authentication:
         what = say("vrrp.authentication-mismatch", instance=name, one=one, other=other)
         yield "authentication-mismatch", what, say("vrrp.same-authentication")
     if (seconds := mine.advertisement_s) != partner.advertisement_s:
-        what = say("vrrp.interval-mismatch", instance=name, seconds=seconds, one=one, other_seconds=partner.advertisement_s, other=other)
+        what = say(
+            "vrrp.interval-mismatch",
+            instance=name,
+            seconds=seconds,
+            one=one,
+            other_seconds=partner.advertisement_s,
+            other=other,
+        )
         yield "interval-mismatch", what, say("vrrp.same-interval")
     if only := tuple(sorted(set(mine.addresses) ^ set(partner.addresses))):
         what = say("vrrp.addresses-mismatch", instance=name, addresses=only, one=one, other=other)
@@ -139,7 +158,11 @@ def _conflicts(one: str, mine: Instance, other: str, partner: Instance) -> Itera
         what = say("vrrp.both-master", instance=mine.name, one=one, other=other, priority=mine.priority)
         yield "both-master", what, say("vrrp.make-one-backup")
     if bool(mine.peers) != bool(partner.peers):
-        yield "method-mismatch", say("vrrp.method-mismatch", instance=mine.name, one=one, other=other), say("vrrp.same-method")
+        yield (
+            "method-mismatch",
+            say("vrrp.method-mismatch", instance=mine.name, one=one, other=other),
+            say("vrrp.same-method"),
+        )
 
 
 def _finding(code: str, subject: str, what: Sentence, remedy: Sentence, nodes: tuple[str, ...]) -> Judgement:

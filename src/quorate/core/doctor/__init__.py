@@ -192,6 +192,8 @@ def examine(facts: Facts) -> Diagnosis:
         for code in unknown
     ]
     return Diagnosis(
-        findings=tuple(sorted(left, key=lambda finding: (not finding.is_down, -finding.severity))),  # stable: the rules' own order within
+        findings=tuple(
+            sorted(left, key=lambda finding: (not finding.is_down, -finding.severity))
+        ),  # stable: the rules' own order within
         accepted=tuple((finding, reasons[finding.code]) for finding in accepted),
     )

@@ -48,7 +48,9 @@ def findings(facts: Facts) -> Iterator[Finding]:
             what=say("advice.bound-to-device", service=bond.service, device=bond.device),
             where=in_configuration(bond.by),
             remedy=say("advice.unbind"),
-            lines=(f"crm configure delete {bond.by}",) if _is_constraint(facts.cib, bond.by) else ("crm configure edit",),
+            lines=(f"crm configure delete {bond.by}",)
+            if _is_constraint(facts.cib, bond.by)
+            else ("crm configure edit",),
         )
     for early in started_early(facts.cib):
         first, then = top_of(facts.cib, early.disk), top_of(facts.cib, early.service)
@@ -61,9 +63,6 @@ def findings(facts: Facts) -> Iterator[Finding]:
             remedy=say("advice.start-disk-first"),
             lines=(order,) if first != then else (f"crm configure edit {first}",),
         )
-
-
-# ---- fence devices --------------------------------------------------------------------------------------------------------
 
 
 def bonds_to_devices(cib: Cib) -> tuple[Bond, ...]:
@@ -105,16 +104,15 @@ def _is_constraint(cib: Cib, name: str) -> bool:
     return found is not None and found.tag != "group"
 
 
-# ---- file systems ---------------------------------------------------------------------------------------------------------
-
-
 def started_early(cib: Cib) -> tuple[Early, ...]:
     """The services that may start before the file system with their data. For each, its first such path on a file system of the cluster
     counts, by the nearest mount point above it."""
     services = [each for each in all_primitives(cib) if kind_of(cib, each)[0] != "stonith"]
     mounts: dict[str, list[str]] = {}
     for each in services:
-        if kind_of(cib, each)[2] == _MOUNTS and (directory := parameters_of(cib, each).get("directory", "")).startswith("/"):
+        if kind_of(cib, each)[2] == _MOUNTS and (directory := parameters_of(cib, each).get("directory", "")).startswith(
+            "/"
+        ):
             mounts.setdefault(normpath(directory), []).append(each.get("id", ""))
     if not mounts:
         return ()
@@ -160,15 +158,27 @@ def _later(after: Mapping[str, set[str]], first: str) -> set[str]:
     return found
 
 
-# ---- databases -------------------------------------------------------------------------------------------------------
 # Finding about databases whose data stays behind: each node has files of its own, so after a takeover other data is served.
 
 DATA_STAYS = "data-stays"
 _AGENTS = frozenset({"pgsql", "mysql", "mariadb", "redis", "oracle", "db2", "sybaseASE"})
 _REPLICATING_AGENTS = frozenset({"galera", "pgsqlms", "SAPHana", "SAPHanaController", "SAPDatabase"})
-_UNITS = ("postgresql", "mysql", "mysqld", "mariadb", "redis", "redis-server", "valkey", "valkey-server", "mongod", "influxdb")
+_UNITS = (
+    "postgresql",
+    "mysql",
+    "mysqld",
+    "mariadb",
+    "redis",
+    "redis-server",
+    "valkey",
+    "valkey-server",
+    "mongod",
+    "influxdb",
+)
 # What brings the data along: a mount, or a disk below it
-_DISKS = frozenset({"Filesystem", "drbd", "LVM", "LVM-activate", "ZFS", "Raid1", "mdraid", "ManageRAID", "makeRAID", "iscsi"})
+_DISKS = frozenset(
+    {"Filesystem", "drbd", "LVM", "LVM-activate", "ZFS", "Raid1", "mdraid", "ManageRAID", "makeRAID", "iscsi"}
+)
 
 
 def is_database(cib: Cib, primitive: Element) -> bool:
@@ -212,8 +222,13 @@ def _needed(cib: Cib, name: str) -> set[str]:
     """All that it must run with or after, directly or not, and its group."""
     found = {name, *primitives_in(cib, top_of(cib, name))}
     waiting = list(found)
-    bonds = [({each for top in depends for each in primitives_in(cib, top)}, {each for top in needed for each in primitives_in(cib, top)})
-             for _, depends, needed in _dependences(cib)]  # fmt: skip
+    bonds = [
+        (
+            {each for top in depends for each in primitives_in(cib, top)},
+            {each for top in needed for each in primitives_in(cib, top)},
+        )
+        for _, depends, needed in _dependences(cib)
+    ]
     while waiting:
         here = waiting.pop()
         more = {each for depends, needed in bonds if here in depends for each in needed} - found

@@ -54,9 +54,6 @@ def wanted_parts(group: Resource) -> list[Resource]:
     return found
 
 
-# ---- the state ------------------------------------------------------------------------------------------------------
-
-
 def state_of(rsc: Resource, failures: Collection[str]) -> State:
     """The state of a resource as a whole. `failures` is `with_failures` of its working set."""
     if rsc.kind is ResourceVariant.PRIMITIVE:
@@ -105,21 +102,24 @@ def _of_instances(rsc: Resource, states: set[State]) -> State:
     return next((state for state in _WORST if state in states), "disabled" if is_disabled(rsc) else "stopped")
 
 
-# ---- does it serve --------------------------------------------------------------------------------------------------
-
-
 def serves(rsc: Resource) -> bool:
     match rsc.kind:
         case ResourceVariant.PRIMITIVE:
             is_there = any(node.unclean or node.online or not rsc.managed for node in rsc.running_on)
-            return is_there and (rsc.failure_ignored or not rsc.failed) and rsc.pending_task not in ("Starting", "Stopping")
+            return (
+                is_there
+                and (rsc.failure_ignored or not rsc.failed)
+                and rsc.pending_task not in ("Starting", "Stopping")
+            )
         case ResourceVariant.GROUP:
             parts = wanted_parts(rsc)
             return bool(parts) and all(map(serves, parts))
         case ResourceVariant.BUNDLE:
             replicas = rsc.bundle.replicas if rsc.bundle is not None else ()
             return any(all(map(serves, _parts_of_replica(replica))) for replica in replicas) and not lacks_promoted(rsc)
-    return any(serves(child) for child in rsc.children if current_role(child) is Role.PROMOTED or not _wants_promoted(rsc))
+    return any(
+        serves(child) for child in rsc.children if current_role(child) is Role.PROMOTED or not _wants_promoted(rsc)
+    )
 
 
 def _wants_promoted(rsc: Resource) -> bool:
@@ -135,4 +135,8 @@ def lacks_promoted(rsc: Resource) -> bool:
 
 def culprit(rsc: Resource) -> Resource | None:
     """The part of a group because of which it does not serve; None: it is no group, or all of it serves."""
-    return next((part for part in wanted_parts(rsc) if not serves(part)), None) if rsc.kind is ResourceVariant.GROUP else None
+    return (
+        next((part for part in wanted_parts(rsc) if not serves(part)), None)
+        if rsc.kind is ResourceVariant.GROUP
+        else None
+    )

@@ -52,7 +52,11 @@ class Cost(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def said(self) -> Sentence:
         """The cost as a sentence, as in "after this 2 of 4 nodes are left: no quorum; web and db stop"."""
-        left = say("doctor.members-left", members=self.members, nodes=self.nodes) if self.members else say("doctor.nobody-left")
+        left = (
+            say("doctor.members-left", members=self.members, nodes=self.nodes)
+            if self.members
+            else say("doctor.nobody-left")
+        )
         if self.arbiters:
             left = say("effects.kept-by-arbiters", left=left, arbiters=self.arbiters)
         return left if self.is_harmless else say("doctor.cost", left=left, losses=self.losses)
@@ -62,12 +66,21 @@ class Cost(msgspec.Struct, frozen=True, kw_only=True):
         """What is lost, in words; "" when it is harmless."""
         quorum = say("doctor.quorum-lost") if self.quorum else ""
         stopped = say("doctor.services-stop", services=_shown(self.services)) if self.services else ""
-        losses = [each for each in (quorum, stopped, *(say("store.primary-is-demoted", node=name) for name in self.primaries)) if each]
+        losses = [
+            each
+            for each in (quorum, stopped, *(say("store.primary-is-demoted", node=name) for name in self.primaries))
+            if each
+        ]
         return reduce(lambda one, other: say("doctor.both-lost", quorum=one, services=other), losses) if losses else ""
 
 
 def cost_of_leaving(
-    cib: Cib, status: protocol.StatusReply, settings: Settings | None, leaving: Collection[str], now: int, silent: Collection[str] = ()
+    cib: Cib,
+    status: protocol.StatusReply,
+    settings: Settings | None,
+    leaving: Collection[str],
+    now: int,
+    silent: Collection[str] = (),
 ) -> Cost:
     """`settings` None: they cannot be read, and a plain majority counts. `silent`: arbiters that do not help, as the caller has found out.
     In maintenance mode nothing rests on quorum."""
@@ -95,13 +108,16 @@ def services_lost_by_rest(cib: Cib, resting: Collection[str], now: int) -> tuple
     return _lost(cib.root, after, now)
 
 
-# ---- quorum ---------------------------------------------------------------------------------------------------------
-
 _REFUSES = (Verdict.SILENT.value, Verdict.STALE.value, Verdict.HELD.value)
 
 
 def quorum_without(
-    cib: Cib, status: protocol.StatusReply, settings: Settings | None, leaving: Collection[str], now: int, silent: Collection[str] = ()
+    cib: Cib,
+    status: protocol.StatusReply,
+    settings: Settings | None,
+    leaving: Collection[str],
+    now: int,
+    silent: Collection[str] = (),
 ) -> tuple[bool, tuple[str, ...]]:
     """Whether those who are left have quorum, and the arbiters that they will ask for it."""
     left = [node.name for node in status.nodes if node.manager and node.name not in leaving]
@@ -120,7 +136,10 @@ def _to_be_asked(status: protocol.StatusReply, settings: Settings | None, silent
     return {
         each.name: weights.get(each.name, 1)
         for each in status.arbiters
-        if NATURES.get(each.kind) is Nature.VOTE and not each.granted and each.last not in _REFUSES and each.name not in silent
+        if NATURES.get(each.kind) is Nature.VOTE
+        and not each.granted
+        and each.last not in _REFUSES
+        and each.name not in silent
     }
 
 
@@ -150,14 +169,15 @@ def _keeps_quorum(
     return rights(electorate, known).quorate
 
 
-# ---- services -------------------------------------------------------------------------------------------------------
-
-
 def _lost(before: etree._Element, after: etree._Element, now: int, everything: bool = False) -> tuple[str, ...]:
     """The services that stop between `before` and `after`, by the names that people gave: a group that stops as a whole is one."""
     present = unpack(before, now)
-    running = {plain_name(part) for part in _parts(present) if part.running_on and part.managed and not part.is_fencing_device}
-    running -= {plain_name(part) for part in _parts(present) if target_role(part) is Role.STOPPED}  # somebody has just stopped it
+    running = {
+        plain_name(part) for part in _parts(present) if part.running_on and part.managed and not part.is_fencing_device
+    }
+    running -= {
+        plain_name(part) for part in _parts(present) if target_role(part) is Role.STOPPED
+    }  # somebody has just stopped it
     going_on: set[str] = set()
     if not everything:
         then = schedule(after, now).working_set
@@ -203,14 +223,15 @@ def _shown(names: tuple[str, ...]) -> tuple[Said, ...]:
     return names if len(names) <= NAMED_MAX else (*names[:NAMED_MAX], say("doctor.more", count=len(names) - NAMED_MAX))
 
 
-# ---- a reload --------------------------------------------------------------------------------------------------------
 # Whether a node may be without its engine for a moment, as while it is reloaded: nothing else is under way, and the others do without it.
 # Not decided here: whether a transition runs (the DC says that), and which node goes first (they ask for it in the log).
 
 
 def objection_to_reload(cib: Cib, status: protocol.StatusReply, settings: Settings | None, now: int) -> Said:
     """Why not now, in a sentence; "" when it may."""
-    shut_out = {node.name for node in status.nodes if not node.knows_remotes and not node.synced} if remote_names(cib) else ()
+    shut_out = (
+        {node.name for node in status.nodes if not node.knows_remotes and not node.synced} if remote_names(cib) else ()
+    )
     here = [node for node in status.nodes if node.name not in shut_out]
     coming = [node.name for node in here if node.in_view and not (node.manager and node.synced)]
     if coming:
@@ -220,18 +241,25 @@ def objection_to_reload(cib: Cib, status: protocol.StatusReply, settings: Settin
     members = [node for node in here if node.manager]
     left = [node.name for node in members if node.name != status.node]
     arbiters = 0 if settings is None else sum(arbiter.weight for arbiter in settings.arbiters)
-    hoped = msgspec.structs.replace(status, votes=sum(node.votes for node in members) + arbiters)  # those who are left ask them at once
+    hoped = msgspec.structs.replace(
+        status, votes=sum(node.votes for node in members) + arbiters
+    )  # those who are left ask them at once
     if status.quorate and left and not _keeps_quorum(cib, hoped, settings, left, now):
         return say("doctor.reload-costs-quorum", node=status.node)
     return ""
 
 
-# ---- an update -------------------------------------------------------------------------------------------------------
 # Why the cluster cannot do without a node. The scheduler is asked, so this is for commands, never for the manager.
 
 
 def against_leaving(
-    cib: Cib, status: StatusReply, settings: Settings | None, node: str, now: int, may_stop: Collection[str], silent: Collection[str] = ()
+    cib: Cib,
+    status: StatusReply,
+    settings: Settings | None,
+    node: str,
+    now: int,
+    may_stop: Collection[str],
+    silent: Collection[str] = (),
 ) -> Said:
     """What speaks against a node's leaving; "" when nothing does. `may_stop` are primitives that need no second place. `silent` are
     arbiters that do not answer."""

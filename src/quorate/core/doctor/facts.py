@@ -86,9 +86,6 @@ class Facts(msgspec.Struct, frozen=True, kw_only=True):
         return DEFAULTS if self.cib is None else options_at(self.cib, self.now)
 
 
-# ---- promises --------------------------------------------------------------------------------------------------------
-
-
 def timing_of(settings: Settings) -> Timing:
     """Return the settings from which the nodes' promises follow."""
     return Timing(
@@ -121,7 +118,6 @@ def planned_promises(settings: Settings, cib: Cib, options: ClusterOptions) -> t
     )
 
 
-# ---- stance ----------------------------------------------------------------------------------------------------------
 # What keeps two halves of this cluster from both serving, as far as it is configured. The rules of fencing and quorum ask here.
 
 

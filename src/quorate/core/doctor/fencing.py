@@ -37,11 +37,34 @@ _SHOWN_MAX = 4  # commands for the first nodes; those for the others look alike
 CONTROLLERS = frozenset(
     f"fence_{name}"
     for name in (
-        "amt", "amt_ws", "idrac", "ilo", "ilo2", "ilo3", "ilo3_ssh", "ilo4", "ilo4_ssh", "ilo5", "ilo5_ssh", "ilo_ssh",
-        "imm", "ipmilan", "ipmilanplus", "redfish", "rsa", "rsb",
+        "amt",
+        "amt_ws",
+        "idrac",
+        "ilo",
+        "ilo2",
+        "ilo3",
+        "ilo3_ssh",
+        "ilo4",
+        "ilo4_ssh",
+        "ilo5",
+        "ilo5_ssh",
+        "ilo_ssh",
+        "imm",
+        "ipmilan",
+        "ipmilanplus",
+        "redfish",
+        "rsa",
+        "rsb",
     )
-)  # fmt: skip
-_BMCS = CONTROLLERS | {"fence_alom", "fence_drac", "fence_drac5", "fence_ilo_mp", "fence_irmc", "external/ipmi"}  # some take a plug
+)
+_BMCS = CONTROLLERS | {
+    "fence_alom",
+    "fence_drac",
+    "fence_drac5",
+    "fence_ilo_mp",
+    "fence_irmc",
+    "external/ipmi",
+}  # some take a plug
 
 
 def findings(facts: Facts, stance: Stance) -> Iterator[Finding]:
@@ -59,22 +82,25 @@ def findings(facts: Facts, stance: Stance) -> Iterator[Finding]:
     yield from _controllers(facts, stance)
     for text in option_findings(facts.cib, facts.now):
         yield Finding(
-            code="fencing-options", severity=Severity.WARNING, what=as_told(text), where=CONFIGURATION, remedy=say("doctor.correct"),
+            code="fencing-options",
+            severity=Severity.WARNING,
+            what=as_told(text),
+            where=CONFIGURATION,
+            remedy=say("doctor.correct"),
             lines=("crm configure edit",),
-        )  # fmt: skip
+        )
     yield from _stopped_devices(facts, stance)
     yield from _tried(facts, {each.node for each in unfenceable}, both=stance.both_may_go_on)
     yield from _head_start(facts, stance)
-
-
-# ---- no fencing -----------------------------------------------------------------------------------------------------
 
 
 def _no_device(facts: Facts, stance: Stance) -> Iterator[Finding]:
     if facts.options.watchdog_wait_ms and not stance.both_may_go_on:
         return  # the nodes' watchdogs are the device; `promises` reports it if they have none
     instead: Said = say("doctor.or-without-device") if stance.lapses else ""
-    remedy = say("doctor.configure-devices" if facts.running is not None else "doctor.configure-devices-later", instead=instead)
+    remedy = say(
+        "doctor.configure-devices" if facts.running is not None else "doctor.configure-devices-later", instead=instead
+    )
     lines = device_commands(facts.settings)
     if facts.cib is not None and facts.options.stonith_watchdog_timeout_ms > 0 and not stance.both_may_go_on:
         remedy = say("doctor.say-have-watchdog")
@@ -153,15 +179,16 @@ def device_commands(settings: Settings) -> tuple[str, ...]:
     return (*lines, *(("# ... and so on for the other nodes",) if len(settings.nodes) > len(shown) else ()))
 
 
-# ---- devices --------------------------------------------------------------------------------------------------------
-
-
 def _nodes_without_device(unfenceable: Sequence[Unfenceable], stance: Stance) -> Iterator[Finding]:
     for each in unfenceable:
         yield Finding(
             code="node-without-device",
             severity=Severity.WARNING if stance.lapses else Severity.UNSAFE,
-            what=say("doctor.node-only-self-fences" if stance.lapses else "doctor.node-without-device", node=each.node, why=each.why),
+            what=say(
+                "doctor.node-only-self-fences" if stance.lapses else "doctor.node-without-device",
+                node=each.node,
+                why=each.why,
+            ),
             where=CONFIGURATION,
             remedy=as_told(each.remedy),
             lines=each.lines,
@@ -196,7 +223,10 @@ def _controllers(facts: Facts, stance: Stance) -> Iterator[Finding]:
             severity=Severity.ADVICE,
             what=say("doctor.shared-power", nodes=alone),
             where=CONFIGURATION,
-            remedy=say("doctor.add-watchdog-and-arbiter" if needs_arbiter else "doctor.add-watchdog", other=say("doctor.add-second-way")),
+            remedy=say(
+                "doctor.add-watchdog-and-arbiter" if needs_arbiter else "doctor.add-watchdog",
+                other=say("doctor.add-second-way"),
+            ),
             lines=(
                 *(() if facts.settings.watchdog.device else WATCHDOG_LINES),
                 *(LOCK_SERVICE_LINES if needs_arbiter else ()),
@@ -230,11 +260,19 @@ def _stopped_devices(facts: Facts, stance: Stance) -> Iterator[Finding]:
     if facts.running is None or not facts.running.status.quorate or facts.cib is None or facts.is_planned:
         return
     cib, devices, waits = facts.cib, stance.devices, stance.watchdog_wait_ms > 0
-    if all(is_true(node_attributes(cib, node.name).get("standby")) for node in facts.running.status.nodes if node.in_view):
+    if all(
+        is_true(node_attributes(cib, node.name).get("standby")) for node in facts.running.status.nodes if node.in_view
+    ):
         return  # so nothing is started anywhere, and that is told
     stopped = {device.id for device in devices if not running_on(cib, device.id) and not is_starting(cib, device.id)}
     ways = [ways_to_fence(cib, node.name, devices, has_watchdogs=waits) for node in facts.settings.nodes]
-    last = {device.id for each in ways if not any(stopped.isdisjoint(d.id for d in way) for way in each) for way in each for device in way}
+    last = {
+        device.id
+        for each in ways
+        if not any(stopped.isdisjoint(d.id for d in way) for way in each)
+        for way in each
+        for device in way
+    }
     for device in devices:
         if device.id in stopped:
             yield Finding(
@@ -245,9 +283,6 @@ def _stopped_devices(facts: Facts, stance: Stance) -> Iterator[Finding]:
                 remedy=say("doctor.see-why-stopped"),
                 lines=(f"quorate explain {device.id}", f"crm resource cleanup {device.id}"),
             )
-
-
-# ---- has it ever worked ---------------------------------------------------------------------------------------------
 
 
 def _tried(facts: Facts, unfenceable: Collection[str], *, both: bool) -> Iterator[Finding]:
@@ -313,7 +348,11 @@ def _with_memory(facts: Facts, record: Mapping[str, Tried]) -> Mapping[str, Trie
 def _has_booted_since(facts: Facts, node: str) -> bool:
     """Whether a node has booted since its last failed fencing, as the verdict sees it. Then the fencing may have worked after all."""
     reply = facts.running.status if facts.running is not None else None
-    failed = [fence for fence in reply.fences if fence.target == node and fence.state == "failed"] if reply is not None else []
+    failed = (
+        [fence for fence in reply.fences if fence.target == node and fence.state == "failed"]
+        if reply is not None
+        else []
+    )
     boots = {each.name: each.boot_id for each in reply.nodes} if reply is not None else {}
     return bool(failed) and failed[-1].boot_id != boots.get(node)
 
@@ -344,7 +383,9 @@ def _head_start(facts: Facts, stance: Stance) -> Iterator[Finding]:
     yield Finding(
         code="head-start-short",
         severity=Severity.WARNING,
-        what=say("doctor.head-start-short" if needed_s else "doctor.head-start-unknown", lead_ms=lead_ms, needed_s=needed_s),
+        what=say(
+            "doctor.head-start-short" if needed_s else "doctor.head-start-unknown", lead_ms=lead_ms, needed_s=needed_s
+        ),
         where=CONFIGURATION,
         remedy=say("doctor.lengthen-lead-not-delays" if delays else "doctor.lengthen-lead"),
         lines=(
@@ -358,7 +399,11 @@ def _is_measured(facts: Facts, devices: Sequence[Device]) -> bool:
     """The head start follows the fencings that the running cluster remembers, unless somebody has set it."""
     if facts.options.priority_fencing_delay_ms is not None or any(device.has_delay for device in devices):
         return False
-    seen = {fence.device for fence in facts.running.status.fences if fence.state == "success"} if facts.running is not None else set()
+    seen = (
+        {fence.device for fence in facts.running.status.fences if fence.state == "success"}
+        if facts.running is not None
+        else set()
+    )
     return {device.agent for device in devices} <= {device.agent for device in devices if device.id in seen}
 
 

@@ -62,8 +62,6 @@ def parted(text: str, names: Collection[str] = (), marks: str = ";:") -> tuple[s
     return (begun(text[:at], names), begun(text[at + 2 :], names)) if at > 0 else (begun(text, names), "")
 
 
-# ---- points of the verdict -------------------------------------------------------------------------------------------
-
 _CONDITIONS = ("cluster.if-over", "cluster.if-unwanted", "cluster.on-other-site")
 Level = Literal["ok", "notice", "warning", "error"]
 
@@ -110,7 +108,9 @@ def remark(level: Level, name: str, /, **fields: Field) -> Point:
 
 def in_full(point: Point, now: int) -> Sentence:
     """A point as a sentence with its reason, how long ago it began, and what to do."""
-    found = _since_when(say("cluster.because", problem=point.said, why=point.why) if point.why else point.said, point, now)
+    found = _since_when(
+        say("cluster.because", problem=point.said, why=point.why) if point.why else point.said, point, now
+    )
     return say("cluster.because", problem=found, why=point.step) if point.step else found
 
 

@@ -40,7 +40,11 @@ _ONE_WAY = "wire-one-way"  # told again and again while it lasts; the link is up
 _ONE_WAY_CAUSES = ("cause-one-way-blocked", "cause-one-way-loss")
 _NOT_OPEN = "wire-not-open"
 _LARGE_LOST = "wire-large-lost"
-_LINK_BANNERS = {"manager.small-mtu": _LARGE_LOST, "manager.large-lost": _LARGE_LOST, "manager.link-not-open": _NOT_OPEN}  # -> finding
+_LINK_BANNERS = {
+    "manager.small-mtu": _LARGE_LOST,
+    "manager.large-lost": _LARGE_LOST,
+    "manager.link-not-open": _NOT_OPEN,
+}  # -> finding
 _FOR_PEOPLE = ("fencing", "takeover")  # this goes on until somebody helps
 _LEFT = ("left", "holding")  # by the words of `Presence`: its machine is on, as far as anybody knows
 _SILENT = ("cause-peer-missing", "cause-no-answer")  # nothing answers: of a node that is off this is no news
@@ -48,8 +52,12 @@ _SILENT = ("cause-peer-missing", "cause-no-answer")  # nothing answers: of a nod
 
 def machine(facts: Facts, points: Sequence[Point] = ()) -> Iterator[Finding]:
     """What `quorate check` finds here, and what it finds on the others. `points`: the verdict, which knows what a silent arbiter costs."""
-    risks = {f"arbiter {name}": point.said.fields["risk"] for point in points if point.code == "arbiter"
-             for name in point.said.fields["names"]}  # type: ignore[union-attr]  # names; fmt: skip
+    risks = {
+        f"arbiter {name}": point.said.fields["risk"]
+        for point in points
+        if point.code == "arbiter"
+        for name in point.said.fields["names"]  # type: ignore[union-attr]  # names; fmt: skip
+    }
     for problem in facts.machine.problems:
         found = _of_problem(problem, "")
         risk = next((risk for place, risk in risks.items() if in_words(problem.place).endswith(place)), "")
@@ -71,7 +79,9 @@ def _of_problem(problem: MachineProblem, node: str) -> Finding:
         what, remedy = parted(problem.text, marks=";")
     if problem.code == "arbiter-faulty" and any(error in in_words(what) for error in _OF_FILES):
         remedy = remedy or say("doctor.see-arbiter-file")
-    severity = Severity.ADVICE if problem.code in _ADVICE else Severity.UNSAFE if problem.code in _UNSAFE else Severity.WARNING
+    severity = (
+        Severity.ADVICE if problem.code in _ADVICE else Severity.UNSAFE if problem.code in _UNSAFE else Severity.WARNING
+    )
     severity = Severity.BROKEN if problem.fatal else severity
     return Finding(
         code=FATAL if problem.fatal else problem.code,
@@ -106,19 +116,28 @@ def waiting(facts: Facts, points: Sequence[Point] = ()) -> Iterator[Finding]:
     status, cut = facts.running.status, _cut_links(facts.running)
     if cut:
         yield Finding(
-            code=_SENDING, severity=Severity.UNSAFE, is_down=True, what=say("doctor.own-cables", node=status.node, links=cut),
-            where=status.node, remedy=say("doctor.mend-own-cables"), lines=("quorate links",),
-        )  # fmt: skip
+            code=_SENDING,
+            severity=Severity.UNSAFE,
+            is_down=True,
+            what=say("doctor.own-cables", node=status.node, links=cut),
+            where=status.node,
+            remedy=say("doctor.mend-own-cables"),
+            lines=("quorate links",),
+        )
     for each in status.waiting:
         what, remedy = _halves(each)
-        is_down = (each.stops_all and each.code != "scheduler") or _holds_services(each, points)  # without a scheduler all runs on
+        is_down = (each.stops_all and each.code != "scheduler") or _holds_services(
+            each, points
+        )  # without a scheduler all runs on
         yield Finding(
             code="waiting",
             severity=Severity.UNSAFE if is_down or each.stops_all or each.code in _FOR_PEOPLE else Severity.WARNING,
             is_down=is_down,
             what=what,
             where=status.node if each.stops_all else _about(each) or status.node,
-            remedy=say("doctor.cables-first") if cut else remedy or say("doctor.decide" if each.command else "doctor.wait"),
+            remedy=say("doctor.cables-first")
+            if cut
+            else remedy or say("doctor.decide" if each.command else "doctor.wait"),
             lines=(each.command,) if each.command and not cut else (),
         )
 
@@ -141,7 +160,11 @@ def _holds_services(waiting: protocol.Waiting, points: Sequence[Point]) -> bool:
     if waiting.said is None:  # of a manager that gives no codes
         return waiting.code in _FOR_PEOPLE
     node = waiting.said.fields.get("node")
-    lost = [point.said.fields["nodes"] for point in points if point.code in ("down-unseen", "down-fencing", "down-asked", "down-lost")]
+    lost = [
+        point.said.fields["nodes"]
+        for point in points
+        if point.code in ("down-unseen", "down-fencing", "down-asked", "down-lost")
+    ]
     return waiting.said.code == "manager.unfenced-member" or any(node in nodes for nodes in lost)  # type: ignore[operator]  # names
 
 
@@ -154,7 +177,11 @@ def _halves(waiting: protocol.Waiting) -> tuple[Said, Said]:
 
 
 def _losses(facts: Facts) -> Iterator[Finding]:
-    told = {} if facts.cib is None else {node.name: get_attribute(facts.cib, node.name, LOST) for node in facts.settings.nodes}
+    told = (
+        {}
+        if facts.cib is None
+        else {node.name: get_attribute(facts.cib, node.name, LOST) for node in facts.settings.nodes}
+    )
     for node, forks in told.items():
         for fork in (forks or "").split():
             yield Finding(
@@ -179,12 +206,17 @@ def _nodes(status: protocol.StatusReply, points: Sequence[Point], *, is_cut: boo
     away = tuple(node.name for node in status.nodes if not (node.in_view and node.manager))
     if not away:
         return
-    is_outvoted = any(point.code == "no-quorum" for point in points) and any(node.presence == "lost" for node in status.nodes)
+    is_outvoted = any(point.code == "no-quorum" for point in points) and any(
+        node.presence == "lost" for node in status.nodes
+    )
     what, remedy = say("doctor.node-absent", nodes=away), say("doctor.power-node", nodes=away)
     if is_outvoted:
         names = tuple(str(name) for point in points if point.code == "down-unseen" for name in point.services)
         held: Said = say("doctor.perhaps-held", names=names) if names else ""
-        what, remedy = say("doctor.nodes-unseen", node=status.node, nodes=away, held=held), say("doctor.look-there", node=status.node)
+        what, remedy = (
+            say("doctor.nodes-unseen", node=status.node, nodes=away, held=held),
+            say("doctor.look-there", node=status.node),
+        )
     elif any(point.code == "quorum-ignored" for point in points):
         remedy = say("doctor.network-first", node=status.node, nodes=away)
     elif all(node.presence in _LEFT for node in status.nodes if node.name in away):
@@ -207,7 +239,9 @@ def _link_faults(status: protocol.StatusReply) -> Iterator[Finding]:
         if banner.code in _LINK_BANNERS:
             what, remedy = problem_and_remedy(banner)
             where = say("doctor.link", link=banner.fields["link"])
-            yield Finding(code=_LINK_BANNERS[banner.code], severity=Severity.WARNING, what=what, where=where, remedy=remedy)
+            yield Finding(
+                code=_LINK_BANNERS[banner.code], severity=Severity.WARNING, what=what, where=where, remedy=remedy
+            )
 
 
 def _is_published(trouble: protocol.Trouble, status: protocol.StatusReply) -> bool:
@@ -276,9 +310,12 @@ def _differences(facts: Facts, running: Running) -> Iterator[Finding]:
             continue
         code = "doctor.remotes-wait" if node.synced else "doctor.kept-out"
         yield Finding(
-            code="versions-differ", severity=Severity.UNSAFE, where=say("doctor.all-nodes"), remedy=say("doctor.finish-upgrade"),
+            code="versions-differ",
+            severity=Severity.UNSAFE,
+            where=say("doctor.all-nodes"),
+            remedy=say("doctor.finish-upgrade"),
             what=say(code, node=node.name, remote=min(nodes_in(facts.cib.configuration) or remotes)),
-        )  # fmt: skip
+        )
     versions = {running.status.node: running.status.version}
     versions |= {name: peer.version for name, peer in running.peers.items() if peer.version}
     if len(set(versions.values())) > 1:
@@ -315,7 +352,6 @@ def _differences(facts: Facts, running: Running) -> Iterator[Finding]:
             )
 
 
-# ---- health ----------------------------------------------------------------------------------------------------------
 # Finding about nodes that are not healthy: what a health agent or the node itself has noticed, and whether anything follows from it.
 
 UNHEALTHY = "node-unhealthy"
@@ -332,7 +368,11 @@ def unhealthy_nodes(facts: Facts) -> Iterator[Finding]:
             yield Finding(
                 code=UNHEALTHY,
                 severity=Severity.WARNING,
-                what=say("doctor.node-unhealthy" if strategy == "none" else "doctor.node-unhealthy-left", node=node.name, names=names),
+                what=say(
+                    "doctor.node-unhealthy" if strategy == "none" else "doctor.node-unhealthy-left",
+                    node=node.name,
+                    names=names,
+                ),
                 where=node.name,
                 remedy=say("doctor.mend-or-leave" if strategy == "none" else "doctor.mend-node"),
                 lines=(STRATEGY,) if strategy == "none" else (),
@@ -347,7 +387,6 @@ def red(cib: Cib, node: str) -> tuple[str, ...]:
     return tuple(dict.fromkeys(name for name in found if name.startswith(HEALTH)))
 
 
-# ---- time zones ------------------------------------------------------------------------------------------------------
 # Findings about time zones: rules with dates mean the clock on the wall of the node that decides.
 
 
@@ -372,7 +411,6 @@ def time_zones(facts: Facts) -> Iterator[Finding]:
     )
 
 
-# ---- room on the disk ------------------------------------------------------------------------------------------------
 # Room on the disk that holds a node's state: told before it is full, while services and changes still go on.
 
 LOW_BYTES = 200_000_000
@@ -380,7 +418,9 @@ FULL_PERCENT = 95
 DISK_FULL = "disk-full"
 
 
-def problem_of_run_directory(directory: str, free: int, total: int, free_inodes: int, total_inodes: int) -> MachineProblem | None:
+def problem_of_run_directory(
+    directory: str, free: int, total: int, free_inodes: int, total_inodes: int
+) -> MachineProblem | None:
     """Return the problem that the run directory is nearly out of bytes or inodes, or None if it has enough of both."""
     if not is_nearly_full(free, total, free_inodes, total_inodes):
         return None

@@ -72,9 +72,6 @@ def constrained(cib: Cib, now: int) -> WorkingSet:
     return ws
 
 
-# ---- services -------------------------------------------------------------------------------------------------------
-
-
 def bound(ws: WorkingSet, rsc: Resource) -> Bound | None:
     """`rsc` serves, and `ws` is `constrained`."""
     here = _serving(rsc)
@@ -85,12 +82,16 @@ def bound(ws: WorkingSet, rsc: Resource) -> Bound | None:
         return _unready(ws, rsc, node)
     if _places(ws, rsc, None) - {node.index}:
         return None  # of the other one this is said
-    others = [each for each in ws.ordered_nodes if each is not node and node_available(each) and not each.is_remote_or_guest]
+    others = [
+        each for each in ws.ordered_nodes if each is not node and node_available(each) and not each.is_remote_or_guest
+    ]
     if not others:
         return Bound(service=rsc.id, node=node.name, why="alone")
     reasons = [reason for each in _all_about(rsc) for reason in each.reasons if reason.score <= -INFINITY]
     failed = {ws.node_by_name[name].index for name in barred_by_failures(ws, rsc)}
-    banned = {reason.node for reason in reasons if reason.cause is Cause.LOCATION and str(reason.subject).startswith(_BY_HAND)}
+    banned = {
+        reason.node for reason in reasons if reason.cause is Cause.LOCATION and str(reason.subject).startswith(_BY_HAND)
+    }
     unhealthy = {each.index for each in others if each.health <= -INFINITY}
     for why, nodes in (("failed", failed), ("banned", banned), ("unhealthy", unhealthy)):
         if found := tuple(each.name for each in others if each.index in nodes):
@@ -98,7 +99,9 @@ def bound(ws: WorkingSet, rsc: Resource) -> Bound | None:
             return Bound(service=rsc.id, node=node.name, why=why, others=found, needed_by=needed_by)  # type: ignore[arg-type]  # its words
     rivals = [each.primary for each in rsc.this_with if each.score <= -INFINITY and _nodes(each.primary) & {*others}]
     if rivals and {*others} <= {at for rival in rivals for at in _nodes(rival)}:
-        return Bound(service=rsc.id, node=node.name, why="apart", others=tuple(dict.fromkeys(rival.id for rival in rivals)))
+        return Bound(
+            service=rsc.id, node=node.name, why="apart", others=tuple(dict.fromkeys(rival.id for rival in rivals))
+        )
     return Bound(service=rsc.id, node=node.name, why="configured", others=tuple(each.name for each in others))
 
 
@@ -138,7 +141,10 @@ def _places(ws: WorkingSet, rsc: Resource, known: dict[int, set[int]] | None) ->
     if rsc.kind is ResourceVariant.PRIMITIVE:
         found = {index for index, score in rsc.allowed.items() if node_available(ws.nodes[index], score)}
     else:
-        parts = [_places(ws, part, known) for part in (wanted_parts(rsc) if rsc.kind is ResourceVariant.GROUP else parts_of(rsc))]
+        parts = [
+            _places(ws, part, known)
+            for part in (wanted_parts(rsc) if rsc.kind is ResourceVariant.GROUP else parts_of(rsc))
+        ]
         together = rsc.kind is ResourceVariant.GROUP and is_colocated(rsc)
         found = (set.intersection(*parts) if together else set.union(*parts)) if parts else set()
     for other in rsc.this_with:
@@ -173,9 +179,6 @@ def _all_about(rsc: Resource) -> Iterator[Resource]:
         yield from _all_about(part)
 
 
-# ---- nodes ----------------------------------------------------------------------------------------------------------
-
-
 def unfenceable(cib: Cib, ws: WorkingSet, reply: StatusReply) -> Iterator[Unfenceable]:
     """Where a lost node must be fenced before its services start elsewhere. A configuration without any way is the doctor's business."""
     options = options_at(cib, ws.now)
@@ -196,10 +199,11 @@ def unfenceable(cib: Cib, ws: WorkingSet, reply: StatusReply) -> Iterator[Unfenc
             stopped = dict.fromkeys(device.id for way in ways for device in way if device.id not in works)
             yield Unfenceable(node=node.name, devices=tuple(stopped))
         elif (fence := last.get(node.name)) is not None and fence.state == "failed":
-            yield Unfenceable(node=node.name, has_booted=fence.boot_id != boots.get(node.name))  # then it may have worked
+            yield Unfenceable(
+                node=node.name, has_booted=fence.boot_id != boots.get(node.name)
+            )  # then it may have worked
 
 
-# ---- memory ----------------------------------------------------------------------------------------------------------
 # Whether the services of a lost node would find enough memory elsewhere: by what each has needed, and where the scheduler would start it.
 # Decided here: what a service has needed at most within the last day counts, wherever that was. What nobody has measured counts as
 # nothing, so a node needs at least what is said here.
@@ -233,11 +237,19 @@ class Crowded(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def said(self) -> Sentence:
-        return say("cluster.next-crowded", lost=self.lost, node=self.node, needs=self.needs, has=self.has, names=self.services)
+        return say(
+            "cluster.next-crowded", lost=self.lost, node=self.node, needs=self.needs, has=self.has, names=self.services
+        )
 
     def plain(self) -> dict[str, Any]:
         """The fields as plain values, for JSON."""
-        return {"lost": self.lost, "node": self.node, "needs_mib": self.needs_mib, "has_mib": self.has_mib, "services": [*self.services]}
+        return {
+            "lost": self.lost,
+            "node": self.node,
+            "needs_mib": self.needs_mib,
+            "has_mib": self.has_mib,
+            "services": [*self.services],
+        }
 
 
 def crowded(cib: Cib, now: int, usage: Sequence[NodeUsage]) -> Iterator[Crowded]:
@@ -273,7 +285,11 @@ def sizes_of(usage: Sequence[NodeUsage]) -> dict[str, int]:
 
 def _judged(node: NodeUsage, lost: str, present: Places, then: Places, sizes: Mapping[str, int]) -> Crowded | None:
     services = then.get(node.node, frozenset())
-    moved = tuple(sorted((name for name in services - present[node.node] if sizes.get(name)), key=lambda name: (-sizes[name], name)))
+    moved = tuple(
+        sorted(
+            (name for name in services - present[node.node] if sizes.get(name)), key=lambda name: (-sizes[name], name)
+        )
+    )
     needs = _needs(node, services, sizes)
     if not moved or needs <= node.total_mib:
         return None

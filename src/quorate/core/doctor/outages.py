@@ -102,7 +102,9 @@ def copies(facts: Facts, points: Sequence[Point]) -> Iterator[Finding]:
     if facts.running is None or facts.cib is None:
         return
     for found in copies_of(facts.cib.root):
-        if found.resource not in still and facts.cib.find_id(found.resource) is not None:  # it may have been deleted since
+        if (
+            found.resource not in still and facts.cib.find_id(found.resource) is not None
+        ):  # it may have been deleted since
             yield Finding(
                 code="service-twice",
                 severity=Severity.WARNING,
@@ -128,7 +130,11 @@ def _remedy(code: str, point: Point) -> Said:
         return point.step
     if point.code == "next-failed":
         return say("doctor.mend-there", command=point.line)
-    return say(_remedy_code(code, point), nodes=point.said.fields["nodes"]) if code == "quorum-thin" else say(_remedy_code(code, point))
+    return (
+        say(_remedy_code(code, point), nodes=point.said.fields["nodes"])
+        if code == "quorum-thin"
+        else say(_remedy_code(code, point))
+    )
 
 
 def _remedy_code(code: str, point: Point) -> str:
@@ -168,7 +174,6 @@ def _lines(code: str, point: Point) -> tuple[str, ...]:
     return point.commands
 
 
-# ---- drills ----------------------------------------------------------------------------------------------------------
 # Findings about takeovers: what the last `quorate drill --check` has found, and how long ago a takeover was really tried.
 
 DRILL_CODES = ("cannot-take-over", "drill-old")
@@ -190,7 +195,9 @@ def drill_findings(facts: Facts) -> Iterator[Finding]:
             yield Finding(
                 code="cannot-take-over",
                 severity=Severity.WARNING,
-                what=say("doctor.cannot-take-over", service=check.service, node=node, lack=lacks[0], day=_day(check.at)),
+                what=say(
+                    "doctor.cannot-take-over", service=check.service, node=node, lack=lacks[0], day=_day(check.at)
+                ),
                 where=say("doctor.services", names=(check.service,)),
                 remedy=say("doctor.check-again"),
                 lines=(f"quorate drill --check {check.service}",),

@@ -66,7 +66,11 @@ def findings(facts: Facts, stance: Stance) -> Iterator[Finding]:
         code="self-fencing",
         severity=Severity.ADVICE,
         is_meant=True,
-        what=say("doctor.self-fencing", promises=summarize_promises(promises), seconds=_failover_s(facts, _longest_ms(promises))),
+        what=say(
+            "doctor.self-fencing",
+            promises=summarize_promises(promises),
+            seconds=_failover_s(facts, _longest_ms(promises)),
+        ),
         where=CONFIGURATION,
         remedy=say("doctor.mind-resets"),
     )
@@ -79,11 +83,10 @@ def _longest_ms(promises: Sequence[NodePromise]) -> int:
 def _failover_s(facts: Facts, off_ms: int) -> int:
     """Return the failover time for a promise in whole seconds, with the lease of a grant that the serving node holds at all times."""
     settings, timing = facts.settings, timing_of(facts.settings)
-    leases = [arbiter.lease_among(len(settings.nodes), settings.token_ms) for arbiter in settings.arbiters if arbiter.hold]
+    leases = [
+        arbiter.lease_among(len(settings.nodes), settings.token_ms) for arbiter in settings.arbiters if arbiter.hold
+    ]
     return seconds(failover_ms(off_ms, timing.token_ms, timing.drift_ppm) + max(leases, default=0))
-
-
-# ---- options that cannot be obeyed -----------------------------------------------------------------------------------
 
 
 def _unused_watchdog_wait(facts: Facts, stance: Stance) -> Iterator[Finding]:
@@ -119,7 +122,13 @@ def _too_short(facts: Facts, cib: Cib, promises: Sequence[NodePromise]) -> Itera
     yield Finding(
         code=code,
         severity=Severity.WARNING,
-        what=say("doctor.time-too-short", name=name, given_ms=given_ms, token_ms=timing.token_ms, off_ms=timing.shortest_off_ms),
+        what=say(
+            "doctor.time-too-short",
+            name=name,
+            given_ms=given_ms,
+            token_ms=timing.token_ms,
+            off_ms=timing.shortest_off_ms,
+        ),
         where=CONFIGURATION,
         remedy=say("doctor.lengthen-wait"),
         lines=(f"crm configure property {name}={seconds(least_ms)}s",),
@@ -161,9 +170,6 @@ def _earlier_releases(facts: Facts) -> Iterator[Finding]:
             )
 
 
-# ---- the price -------------------------------------------------------------------------------------------------------
-
-
 def _late_renewals(facts: Facts, promises: Sequence[NodePromise]) -> Iterator[Finding]:
     if facts.running is None:
         return
@@ -179,14 +185,20 @@ def _late_renewals(facts: Facts, promises: Sequence[NodePromise]) -> Iterator[Fi
                 what=say("doctor.renewal-late", node=entry.node, gap_ms=gap_ms, off_ms=off_ms),
                 where=entry.node,
                 remedy=say("doctor.find-gap"),
-                lines=(f"crm configure property failover-time={seconds(failover_ms(3 * gap_ms, timing.token_ms, timing.drift_ppm))}s",),
+                lines=(
+                    f"crm configure property failover-time={seconds(failover_ms(3 * gap_ms, timing.token_ms, timing.drift_ppm))}s",
+                ),
             )
 
 
 def _databases(cib: Cib, promises: Sequence[NodePromise]) -> Iterator[Finding]:
     """Yield advice if a database gets the short time that nobody has chosen."""
     automatic = [entry for entry in promises if entry.promise.reason == "auto"]
-    names = tuple(primitive.get("id", "") for primitive in all_primitives(cib) if is_database(cib, primitive)) if automatic else ()
+    names = (
+        tuple(primitive.get("id", "") for primitive in all_primitives(cib) if is_database(cib, primitive))
+        if automatic
+        else ()
+    )
     if names:
         yield Finding(
             code="failover-time-database",
@@ -226,9 +238,18 @@ def _pauses(facts: Facts, stance: Stance) -> Iterator[Finding]:
     machines = {facts.settings.node: (facts.machine.is_virtual, facts.machine.watchdog_identity)}
     for name, peer in facts.running.peers.items() if facts.running is not None else ():
         machines[name] = (peer.is_virtual, peer.watchdog_identity)
-    virtual = tuple(name for name, (is_virtual, identity) in sorted(machines.items()) if is_virtual or identity == _EMULATED_WATCHDOG)
-    with_softdog = tuple(name for name, (_, identity) in sorted(machines.items()) if identity == SOFTDOG and name not in virtual)
-    for nodes, what in ((virtual, say("doctor.is-virtual", nodes=virtual)), (with_softdog, say("doctor.has-softdog", nodes=with_softdog))):
+    virtual = tuple(
+        name
+        for name, (is_virtual, identity) in sorted(machines.items())
+        if is_virtual or identity == _EMULATED_WATCHDOG
+    )
+    with_softdog = tuple(
+        name for name, (_, identity) in sorted(machines.items()) if identity == SOFTDOG and name not in virtual
+    )
+    for nodes, what in (
+        (virtual, say("doctor.is-virtual", nodes=virtual)),
+        (with_softdog, say("doctor.has-softdog", nodes=with_softdog)),
+    ):
         if nodes:
             yield Finding(
                 code="pause-not-covered",

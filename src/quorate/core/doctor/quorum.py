@@ -19,9 +19,14 @@ from .findings import Finding, Severity, as_told
 _SEVERITIES = {"even-votes": Severity.ADVICE, "one-node": Severity.ADVICE}
 POLICY_STOP = "crm configure property no-quorum-policy=stop"
 LOCK_SERVICE_LINES = (
-    "[[arbiters]]", 'name = "office"', 'kind = "lock"', "[arbiters.options]", 'url = "https://HOST:5480"',
-    'server_ca = "/etc/quorate/arbiter.crt"', 'token_file = "/etc/quorate/lock-token"',
-)  # fmt: skip
+    "[[arbiters]]",
+    'name = "office"',
+    'kind = "lock"',
+    "[arbiters.options]",
+    'url = "https://HOST:5480"',
+    'server_ca = "/etc/quorate/arbiter.crt"',
+    'token_file = "/etc/quorate/lock-token"',
+)
 
 
 def findings(facts: Facts, stance: Stance) -> Iterator[Finding]:
@@ -95,12 +100,20 @@ def _arbiters(facts: Facts, stance: Stance) -> Iterator[Finding]:
     )
 
 
-# ---- the store -------------------------------------------------------------------------------------------------------
 # Findings about the store of two nodes: it goes on without a lost node only when that one's power is surely off.
 
 POWER, NO_WAIT = "store-no-power", "store-no-wait"
-STORE_CODES = (POWER, NO_WAIT, "store-impatient", "store-trouble")  # the last two: of the nodes' own reports (`tools/doctor/machine`)
-DISK_AGENTS = ("fence_scsi", "fence_mpath", "fence_ifmib")  # they take away a disk or a network port; the memory of the node lives on
+STORE_CODES = (
+    POWER,
+    NO_WAIT,
+    "store-impatient",
+    "store-trouble",
+)  # the last two: of the nodes' own reports (`tools/doctor/machine`)
+DISK_AGENTS = (
+    "fence_scsi",
+    "fence_mpath",
+    "fence_ifmib",
+)  # they take away a disk or a network port; the memory of the node lives on
 
 
 def store_findings(facts: Facts, stance: Stance) -> Iterator[Finding]:
@@ -120,7 +133,6 @@ def store_findings(facts: Facts, stance: Stance) -> Iterator[Finding]:
     )
 
 
-# ---- shared paths ----------------------------------------------------------------------------------------------------
 # Findings about what heartbeats and arbiters have in common: two paths over one switch are one path.
 # Which switch a cable ends in is not known. What is known: the networks of the addresses, and on this machine the interfaces and the
 # cards that carry them. Where this machine does not have the address, networks are taken to be /24 (IPv6: /64).
@@ -164,9 +176,6 @@ def _shared(facts: Facts, links: list[NetworkLink]) -> Iterator[Finding]:
             where=facts.settings.source,
             remedy=say("doctor.part-links", other=other.name),
         )
-
-
-# ---- arbiters -------------------------------------------------------------------------------------------------------
 
 
 def _paths_to_arbiters(facts: Facts, links: list[NetworkLink]) -> Iterator[Finding]:

@@ -28,8 +28,13 @@ from .next_loss import Unfenceable, constrained, unfenceable
 
 NodeState = Literal["online", "joining", "absent", "fencing", "off"]
 _STATES: dict[str, NodeState] = {
-    "online": "online", "graced": "online", "joining": "joining", "down": "off", "left": "off", "lapsed": "off",
-}  # fmt: skip
+    "online": "online",
+    "graced": "online",
+    "joining": "joining",
+    "down": "off",
+    "left": "off",
+    "lapsed": "off",
+}
 
 
 def being_fenced(reply: StatusReply) -> dict[str, FenceRecord]:
@@ -66,7 +71,9 @@ class ClusterStates:
         self.disabled = tuple(rsc.id for rsc in known if is_disabled(rsc))
         states = {rsc.id: state_of(rsc, failures) for rsc in known}
         self.services: list[tuple[Resource, State]] = [
-            (rsc, states[rsc.id]) for rsc in known if states[rsc.id] != "disabled" and not is_disabled(rsc) and _has_ticket(rsc)
+            (rsc, states[rsc.id])
+            for rsc in known
+            if states[rsc.id] != "disabled" and not is_disabled(rsc) and _has_ticket(rsc)
         ]
 
     @cached_property
@@ -110,7 +117,9 @@ def _is_service(rsc: Resource) -> bool:
 
 
 def _has_ticket(rsc: Resource) -> bool:
-    return all(each.ticket.granted and not each.ticket.standby for each in rsc.tickets if each.role is not Role.PROMOTED)
+    return all(
+        each.ticket.granted and not each.ticket.standby for each in rsc.tickets if each.role is not Role.PROMOTED
+    )
 
 
 def primitives_of(rsc: Resource) -> Iterator[Resource]:
@@ -121,7 +130,6 @@ def primitives_of(rsc: Resource) -> Iterator[Resource]:
         yield rsc
 
 
-# ---- why a service is down -------------------------------------------------------------------------------------------
 # What is wrong with a service, as far as the status shows it: why it is down, and since when.
 
 EPISODE_S = 120  # failures and stops that follow each other so closely are one trouble
@@ -146,7 +154,10 @@ def why_down(seen: ClusterStates, rsc: Resource) -> Said:
         return say("cluster.all-standby") if rest else say("cluster.no-node")
     if lacks_promoted(rsc) and any(part.running_on for part in primitives_of(rsc)):
         return _unpromoted(seen, rsc)
-    places = [any(node_available(node, part.allowed.get(node.index, -1)) for node in seen.ws.nodes) for part in primitives_of(rsc)]
+    places = [
+        any(node_available(node, part.allowed.get(node.index, -1)) for node in seen.ws.nodes)
+        for part in primitives_of(rsc)
+    ]
     if any(places):
         return _soon(seen, rsc)
     reasons = [reason for part in primitives_of(rsc) for reason in part.reasons]
@@ -163,8 +174,14 @@ def _failure(found: Collection[Operation]) -> Sentence:
     nodes = tuple(dict.fromkeys(each.node.name for each in alike))
     reason = reason_of(last)
     is_everywhere = all(reason_of(each) == reason for each in alike)
-    return say("cluster.failed-there", operation=last.task, node=last.node.name, nodes=nodes, reason=reason,
-               last="" if is_everywhere else say("cluster.last-there", node=last.node.name))  # fmt: skip
+    return say(
+        "cluster.failed-there",
+        operation=last.task,
+        node=last.node.name,
+        nodes=nodes,
+        reason=reason,
+        last="" if is_everywhere else say("cluster.last-there", node=last.node.name),
+    )
 
 
 def reason_of(failed: Operation) -> Said:
@@ -180,16 +197,27 @@ def reason_of(failed: Operation) -> Said:
 
 def _unpromoted(seen: ClusterStates, rsc: Resource) -> Said:
     """The agent says which instance may be promoted."""
-    scores = [agents_score(seen.ws, child, node) for child in rsc.children for part in primitives_of(child) for node in part.running_on]
+    scores = [
+        agents_score(seen.ws, child, node)
+        for child in rsc.children
+        for part in primitives_of(child)
+        for node in part.running_on
+    ]
     if any(score is not None and score >= 0 for score in scores):
         return ""
-    return say("cluster.promotion-refused") if any(score is not None for score in scores) else say("cluster.no-promotion-score")
+    return (
+        say("cluster.promotion-refused")
+        if any(score is not None for score in scores)
+        else say("cluster.no-promotion-score")
+    )
 
 
 def _soon(seen: ClusterStates, rsc: Resource) -> Said:
     """Nothing keeps it away: whether the cluster is about to start it."""
     parts = [seen.planned.resource_by_id.get(part.id) for part in primitives_of(rsc) if not part.running_on]
-    node = next((part.assigned.name for part in parts if part is not None and part.assigned is not None and will_run(part)), "")
+    node = next(
+        (part.assigned.name for part in parts if part is not None and part.assigned is not None and will_run(part)), ""
+    )
     return say("cluster.starts-soon", node=node, dc=seen.reply.dc or seen.reply.node) if node else ""
 
 
@@ -203,7 +231,9 @@ def more_time(rsc: Resource) -> Said:
 def not_tried(seen: ClusterStates, rsc: Resource) -> tuple[str, ...]:
     """Nodes that are off, might run it, and have no failure of it that is known. None where it has not failed."""
     failed = {each.node.name for part in primitives_of(rsc) for each in part.failures}
-    away = [seen.ws.node_by_name[name] for name in seen.those("off") if name in seen.ws.node_by_name and name not in failed]
+    away = [
+        seen.ws.node_by_name[name] for name in seen.those("off") if name in seen.ws.node_by_name and name not in failed
+    ]
     allowed = [node.name for node in away if all(part.allowed.get(node.index, -1) >= 0 for part in primitives_of(rsc))]
     return tuple(allowed) if failed else ()
 
@@ -229,7 +259,6 @@ def _is_retried(rsc: Resource) -> bool:
     return any(1 < count < INFINITY for count in counts)
 
 
-# ---- services that run twice -----------------------------------------------------------------------------------------
 # Services that run in two places at once, or may do so: what must run only once damages its data there.
 
 
@@ -258,7 +287,10 @@ def perhaps_twice(seen: ClusterStates) -> Iterator[Point]:
     found = [each for each in all_unseen(seen.ws) if each.is_served and each.is_lasting and each.node.online]
     if not found:
         return
-    names, nodes = tuple(dict.fromkeys(each.rsc.id for each in found)), tuple(dict.fromkeys(each.node.name for each in found))
+    names, nodes = (
+        tuple(dict.fromkeys(each.rsc.id for each in found)),
+        tuple(dict.fromkeys(each.node.name for each in found)),
+    )
     here = tuple(dict.fromkeys(node.name for each in found for node in each.rsc.running_on if node.name not in nodes))
     aside: Said = say("cluster.but-not-on", nodes=here) if here else ""
     step = say("cluster.look-for-second", names=names, nodes=nodes, here=aside, name=names[0])

@@ -41,18 +41,26 @@ def findings(facts: Facts) -> Iterator[Finding]:
 def _odd_values(cib: Cib) -> Iterator[Finding]:
     for problem in odd_values(cib.root):
         yield Finding(
-            code="odd-value", severity=Severity.WARNING, what=as_told(problem), where=CONFIGURATION,
-            remedy=say("doctor.correct"), lines=("crm configure edit",),
-        )  # fmt: skip
+            code="odd-value",
+            severity=Severity.WARNING,
+            what=as_told(problem),
+            where=CONFIGURATION,
+            remedy=say("doctor.correct"),
+            lines=("crm configure edit",),
+        )
 
 
 def _dlm(cib: Cib) -> Iterator[Finding]:
     for severity, find in ((Severity.UNSAFE, unsupported.dlm_daemons), (Severity.WARNING, unsupported.dlm_users)):
         for name, said in find(cib.configuration):
             yield Finding(
-                code="needs-dlm", severity=severity, what=say("flaws.at", place=name, problem=said), where=in_configuration(name),
-                remedy=say("doctor.correct"), lines=("crm configure edit",),
-            )  # fmt: skip
+                code="needs-dlm",
+                severity=severity,
+                what=say("flaws.at", place=name, problem=said),
+                where=in_configuration(name),
+                remedy=say("doctor.correct"),
+                lines=("crm configure edit",),
+            )
 
 
 def _addresses(cib: Cib, primitives: list[Element]) -> Iterator[Finding]:
@@ -71,9 +79,6 @@ def _addresses(cib: Cib, primitives: list[Element]) -> Iterator[Finding]:
                 remedy=say("doctor.remove-second-address"),
                 lines=(f"quorate explain {names[-1]}",),
             )
-
-
-# ---- monitors -------------------------------------------------------------------------------------------------------
 
 
 def unwatched(cib: Cib, primitives: Iterable[Element]) -> list[str]:
@@ -118,7 +123,9 @@ def _is_exclusive(primitive: Element) -> bool:
     for holder in primitive.iterancestors(*_CLONES):
         if holder.tag == "bundle":
             return False
-        return _is_promotable(primitive) or is_true(pair_value(ordered_sets(holder, "meta_attributes"), "globally-unique"), False)
+        return _is_promotable(primitive) or is_true(
+            pair_value(ordered_sets(holder, "meta_attributes"), "globally-unique"), False
+        )
     return True
 
 
@@ -144,9 +151,6 @@ def _is_watched(cib: Cib, primitive: Element) -> bool:
     """A promoted instance has monitors of its own."""
     is_promotable = _is_promotable(primitive)
     return any(not is_promotable or each.get("role") in ("Promoted", "Master") for each in _monitors(cib, primitive))
-
-
-# ---- what depends on a lock -----------------------------------------------------------------------------------------
 
 
 def _lock(cib: Cib, lock: Element) -> Iterator[Finding]:
@@ -208,7 +212,6 @@ def _longest_stop_ms(cib: Cib, after: dict[str, set[str]], lock: str) -> int:
     return known[lock]
 
 
-# ---- reading the configuration ---------------------------------------------------------------------------------------
 # What a resource of the configuration is, and in which order resources start.
 
 
@@ -237,7 +240,11 @@ def parameters_of(cib: Cib, primitive: Element) -> dict[str, str]:
 def top_of(cib: Cib, name: str) -> str:
     """The group or clone that a resource is in, or itself."""
     element = cib.find_id(name)
-    while element is not None and (parent := element.getparent()) is not None and parent.tag in ("group", "clone", "master"):
+    while (
+        element is not None
+        and (parent := element.getparent()) is not None
+        and parent.tag in ("group", "clone", "master")
+    ):
         element = parent
     return (element.get("id") if element is not None else None) or name
 
@@ -282,7 +289,6 @@ def primitives_in(cib: Cib, name: str) -> list[str]:
     return [each.get("id", "") for each in element.iter("primitive")] if element is not None else []
 
 
-# ---- where services go -----------------------------------------------------------------------------------------------
 # Moves that were never taken back, clones that wait for each other, services that move home. A value with a rule counts as given: when it
 # holds is not looked at. A move with a lifetime ends by itself and is not told.
 
@@ -319,7 +325,9 @@ def _moves(cib: Cib) -> Iterator[Finding]:
 
 def _waiting_clones(cib: Cib) -> Iterator[Finding]:
     """The clone that comes later decides, for starts and for stops."""
-    names = [name for name in dict.fromkeys(_after_clones(cib)) if not is_true(_given(cib, cib.find_id(name), "interleave"))]
+    names = [
+        name for name in dict.fromkeys(_after_clones(cib)) if not is_true(_given(cib, cib.find_id(name), "interleave"))
+    ]
     if names:
         yield Finding(
             code="not-interleaved",
@@ -327,7 +335,10 @@ def _waiting_clones(cib: Cib) -> Iterator[Finding]:
             what=say("doctor.not-interleaved", names=tuple(names)),
             where=CONFIGURATION,
             remedy=say("doctor.interleave"),
-            lines=tuple(f"crm_resource --resource {name} --meta --set-parameter interleave --parameter-value true" for name in names),
+            lines=tuple(
+                f"crm_resource --resource {name} --meta --set-parameter interleave --parameter-value true"
+                for name in names
+            ),
         )
 
 
@@ -336,10 +347,17 @@ def _after_clones(cib: Cib) -> Iterator[str]:
     for order in constraints.iterchildren("rsc_order") if constraints is not None else ():
         if (order.get("kind") or "Mandatory") != "Mandatory" or order.get("score") == "0":
             continue
-        sets = [([order.get("first", ""), order.get("then", "")], True)] if order.get("first") else [
-            ([reference.get("id", "") for reference in each.iterchildren("resource_ref")], is_true(each.get("sequential"), True))
-            for each in order.iterchildren("resource_set")
-        ]
+        sets = (
+            [([order.get("first", ""), order.get("then", "")], True)]
+            if order.get("first")
+            else [
+                (
+                    [reference.get("id", "") for reference in each.iterchildren("resource_ref")],
+                    is_true(each.get("sequential"), True),
+                )
+                for each in order.iterchildren("resource_set")
+            ]
+        )
         is_first = True
         for names, is_sequential in sets:
             for name in (clones := [clone for name in names if (clone := _clone(cib, name))]):
@@ -361,7 +379,8 @@ def _homesick(cib: Cib) -> Iterator[Finding]:
         primitive.get("id", "")
         for primitive in all_primitives(cib)
         if primitive.get("class") != "stonith"
-        and next(primitive.iterancestors(*_CLONE_TAGS, "bundle"), None) is None  # instances of a clone stay by themselves
+        and next(primitive.iterancestors(*_CLONE_TAGS, "bundle"), None)
+        is None  # instances of a clone stay by themselves
         and _given(cib, primitive, "resource-stickiness") is None
     ]
     if names:

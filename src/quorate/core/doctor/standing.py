@@ -36,8 +36,12 @@ from .seen import (
 _IF_OVER = say("cluster.if-over")  # before a command that takes back what somebody has set
 _ONES_WORD = ("stonith_admin --confirm", "quorate takeover")  # commands that only help where they say what is true
 _OF_SETTINGS = (  # somebody chose it
-    "manager.fencing-off", "promise.fencing-off", "manager.quorum-ignored", "manager.two-accepted", "manager.nodes-accepted",
-)  # fmt: skip
+    "manager.fencing-off",
+    "promise.fencing-off",
+    "manager.quorum-ignored",
+    "manager.two-accepted",
+    "manager.nodes-accepted",
+)
 
 
 def verdict(cib: Cib, now: int, reply: StatusReply) -> tuple[Point, ...]:
@@ -51,16 +55,15 @@ def verdict(cib: Cib, now: int, reply: StatusReply) -> tuple[Point, ...]:
     return (*points, *(replace(point, rank=Rank.REST) for point in _rest(seen, points)))
 
 
-# ---- what is down ---------------------------------------------------------------------------------------------------
-
-
 def _down(seen: ClusterStates) -> Iterator[Point]:
     reply, lost = seen.reply, seen.those("absent", "fencing")
     yield from found_twice(seen)
     if not _goes_on_alone(reply) and (not reply.quorate or any(waiting.stops_all for waiting in reply.waiting)):
         yield _standstill(reply)
     if seen.ws.stop_all:
-        yield replace(remark("error", "stopped-all"), step=_IF_OVER, commands=("crm configure property stop-all-resources=false",))
+        yield replace(
+            remark("error", "stopped-all"), step=_IF_OVER, commands=("crm configure property stop-all-resources=false",)
+        )
         return
     down = [rsc for rsc, state in seen.services if not serves(rsc) and state not in (*UNDER_WAY, "blocked", "unknown")]
     blocked = [rsc for rsc, state in seen.services if not serves(rsc) and state == "blocked"]
@@ -70,20 +73,30 @@ def _down(seen: ClusterStates) -> Iterator[Point]:
     at_work = tuple(rsc.id for rsc, state in seen.services if state in UNDER_WAY and not serves(rsc))
     if stopped:
         found = _stopped(seen, stopped, lost)
-        yield _about(seen, stopped, found) if reply.quorate else replace(found, services=tuple(rsc.id for rsc in stopped))
+        yield (
+            _about(seen, stopped, found) if reply.quorate else replace(found, services=tuple(rsc.id for rsc in stopped))
+        )
     if unpromoted:
         yield _about(seen, unpromoted, remark("error", "unpromoted", names=tuple(rsc.id for rsc in unpromoted)))
     if blocked:
         found = _about(seen, blocked, remark("error", "stuck", names=tuple(rsc.id for rsc in blocked)))
         yield replace(found, step=say("cluster.end-it", name=blocked[0].id))
-    there = tuple(dict.fromkeys(node.name for rsc in unseen for part in primitives_of(rsc) for node in part.running_on if node.unclean))
+    there = tuple(
+        dict.fromkeys(
+            node.name for rsc in unseen for part in primitives_of(rsc) for node in part.running_on if node.unclean
+        )
+    )
     if unseen:
         names = tuple(rsc.id for rsc in unseen)
         asked = {each.node for each in reply.questions}
         is_fenced, is_asked = {*there} <= {*seen.those("fencing")}, bool(asked & {*there})
         code = "down-fencing" if is_fenced else "down-asked" if is_asked else "down-unseen"
-        told = remark("error", code, names=names, nodes=there, **(_untaken(reply, names, there) if code == "down-unseen" else {}))
-        yield replace(told, services=names, since=seen.lost_since, step=_step(reply, there), commands=_commands(reply, there))
+        told = remark(
+            "error", code, names=names, nodes=there, **(_untaken(reply, names, there) if code == "down-unseen" else {})
+        )
+        yield replace(
+            told, services=names, since=seen.lost_since, step=_step(reply, there), commands=_commands(reply, there)
+        )
     if at_work:
         yield _at_work(seen, at_work)
     if fenced := tuple(name for name in seen.those("fencing") if name not in there):
@@ -91,10 +104,14 @@ def _down(seen: ClusterStates) -> Iterator[Point]:
     elif (others := tuple(name for name in lost if name not in there)) and not (stopped and reply.quorate):
         commands = _commands(reply, others)
         runs: Said = "" if down or blocked or unseen or at_work else say("cluster.and-all-run")
-        is_awaited = any(node.name in others for node in reply.nodes) and seen.ws.fencing_enabled  # each start waits for their fencing
+        is_awaited = (
+            any(node.name in others for node in reply.nodes) and seen.ws.fencing_enabled
+        )  # each start waits for their fencing
         if runs and reply.quorate and seen.services and is_awaited:
             runs = say("cluster.and-all-run-once")
-        told = replace(remark("warning", "lost", nodes=others, runs=runs), since=seen.lost_since, step=_step(reply, others))
+        told = replace(
+            remark("warning", "lost", nodes=others, runs=runs), since=seen.lost_since, step=_step(reply, others)
+        )
         yield replace(told, commands=commands)
 
 
@@ -183,21 +200,33 @@ def _about(seen: ClusterStates, services: Sequence[Resource], point: Point) -> P
     step = say("cluster.not-tried", nodes=untried) if untried else more_time(blamed)
     if why and len(services) > 1 and not (isinstance(why, Sentence) and why.code in AT_REST):
         why = say("cluster.of-one", name=blamed.id, why=why)
-    return replace(point, services=names, why=why, since=since(blamed), step=step, commands=(f"quorate explain {blamed.history_id}",))
-
-
-# ---- what the next loss would take down -----------------------------------------------------------------------------
+    return replace(
+        point,
+        services=names,
+        why=why,
+        since=since(blamed),
+        step=step,
+        commands=(f"quorate explain {blamed.history_id}",),
+    )
 
 
 def _next(seen: ClusterStates) -> Iterator[Point]:
     reply = seen.reply
     yield from _updated(reply)
     if reply.questions:
-        lost = {name for rsc, state in seen.services if state == "unknown" for part in primitives_of(rsc) for name in _names_of(part)}
+        lost = {
+            name
+            for rsc, state in seen.services
+            if state == "unknown"
+            for part in primitives_of(rsc)
+            for name in _names_of(part)
+        }
         if nodes := tuple(dict.fromkeys(each.node for each in reply.questions if each.node not in lost)):
             yield replace(remark("warning", "question", nodes=nodes), step=_step(reply, nodes))
     if seen.ws.maintenance_mode:
-        yield replace(remark("notice", "unwatched"), step=_IF_OVER, commands=("crm configure property maintenance-mode=false",))
+        yield replace(
+            remark("notice", "unwatched"), step=_IF_OVER, commands=("crm configure property maintenance-mode=false",)
+        )
         return
     if not reply.quorate and "fence" not in reply.rights:  # with no-quorum-policy=ignore all goes on
         return
@@ -210,7 +239,12 @@ def _next(seen: ClusterStates) -> Iterator[Point]:
     yield from _crowded(seen)
     if unmanaged := [rsc for rsc in running if not rsc.managed and not rsc.blocked]:
         names = tuple(rsc.id for rsc in unmanaged)
-        yield replace(remark("notice", "unmanaged", names=names), services=names, step=_IF_OVER, commands=(_managing(unmanaged[0]),))
+        yield replace(
+            remark("notice", "unmanaged", names=names),
+            services=names,
+            step=_IF_OVER,
+            commands=(_managing(unmanaged[0]),),
+        )
     if _goes_on_alone(reply):
         yield remark("warning", "quorum-ignored")
 
@@ -221,7 +255,9 @@ def _updated(reply: StatusReply) -> Iterator[Point]:
         if said.code.startswith("update."):
             what, step = problem_and_remedy(said)
             level: Level = "warning" if said.code in ("update.is-stopped", "update.awaits-release") else "notice"
-            yield Point(level=level, said=say("cluster.update", what=what), step=step, commands=("quorate update status",))
+            yield Point(
+                level=level, said=say("cluster.update", what=what), step=step, commands=("quorate update status",)
+            )
 
 
 def _back(seen: ClusterStates, away: Collection[str]) -> Said:
@@ -271,7 +307,9 @@ def _bound(seen: ClusterStates, found: Sequence[Bound]) -> Iterator[Point]:
     alone = [each for each in found if each.why == "alone"]
     resting, off = seen.resting, seen.those("off")
     if alone and resting:
-        told = remark("warning", "next-resting", names=_names(alone), node=alone[0].node, others=resting, how=_how(seen, resting))
+        told = remark(
+            "warning", "next-resting", names=_names(alone), node=alone[0].node, others=resting, how=_how(seen, resting)
+        )
         yield replace(told, services=_names(alone), step=_IF_OVER, commands=seen.waking())
     elif alone and off and not seen.those("absent", "fencing", "joining"):
         told = remark("warning", "next-alone", names=_names(alone), node=alone[0].node, others=off)
@@ -283,8 +321,14 @@ def _bound(seen: ClusterStates, found: Sequence[Bound]) -> Iterator[Point]:
             told = remark(level, f"next-{why}", names=_names(these), nodes=here, others=others)
             if why == "failed":
                 needing = tuple(dict.fromkeys(name for each in these for name in each.needed_by))
-                told = remark(level, "next-failed", names=_names(these), nodes=here, others=others,
-                              needed=say("cluster.needed-by", names=needing) if needing else "")  # fmt: skip
+                told = remark(
+                    level,
+                    "next-failed",
+                    names=_names(these),
+                    nodes=here,
+                    others=others,
+                    needed=say("cluster.needed-by", names=needing) if needing else "",
+                )
             step: Said = say("cluster.if-unwanted") if why == "banned" else ""
             step = say("cluster.mend-there", name=these[0].service) if why == "failed" else step
             yield replace(told, services=_names(these), step=step, commands=(f"{command} {these[0].service}",))
@@ -318,9 +362,6 @@ def _names(found: Sequence[Bound]) -> tuple[str, ...]:
     return tuple(each.service for each in found)
 
 
-# ---- the rest -------------------------------------------------------------------------------------------------------
-
-
 def _rest(seen: ClusterStates, before: Sequence[Point]) -> Iterator[Point]:
     reply = seen.reply
     runs: Said = "" if before else say("cluster.all-run")
@@ -339,10 +380,14 @@ def _rest(seen: ClusterStates, before: Sequence[Point]) -> Iterator[Point]:
         told = remark("warning", "links-down", count=len(dead), runs=runs, where=_silent(reply, dead))
         found.append(replace(told, commands=("quorate links",)))
     thin = _thin(reply) if any(point.code == "next-quorum" for point in before) else ()
-    if (off := tuple(name for name in seen.those("off") if name not in thin)) and all(point.code != "next-alone" for point in before):
+    if (off := tuple(name for name in seen.those("off") if name not in thin)) and all(
+        point.code != "next-alone" for point in before
+    ):
         found.append(replace(remark("notice", "off", nodes=off, runs=runs), step=_back(seen, off)))
     if doubtful := tuple(each.node for each in seen.unfenceable if each.has_booted):
-        found.append(replace(remark("notice", "fencing-doubtful", nodes=doubtful, runs=runs), commands=("quorate doctor",)))
+        found.append(
+            replace(remark("notice", "fencing-doubtful", nodes=doubtful, runs=runs), commands=("quorate doctor",))
+        )
     found += _in_part(seen)
     found += _failed_before(seen, before, runs)
     yield from found
@@ -362,7 +407,11 @@ def _rest(seen: ClusterStates, before: Sequence[Point]) -> Iterator[Point]:
         yield replace(told, services=seen.disabled, step=_IF_OVER, commands=(f"crm resource start {seen.disabled[0]}",))
     else:
         has_defence = not seen.ws.fencing_enabled or bool(read_devices(seen.cib))
-        yield remark("ok", "nothing") if has_defence else replace(remark("notice", "nothing-unfenced"), commands=("quorate doctor",))
+        yield (
+            remark("ok", "nothing")
+            if has_defence
+            else replace(remark("notice", "nothing-unfenced"), commands=("quorate doctor",))
+        )
 
 
 def _needs_arbiter(seen: ClusterStates, *, may_object: bool) -> bool:
@@ -404,11 +453,26 @@ def _in_part(seen: ClusterStates) -> Iterator[Point]:
 def _failed_before(seen: ClusterStates, before: Sequence[Point], runs: Said) -> Iterator[Point]:
     """What runs, and has failures that nobody has cleaned up."""
     told = {name for point in before for name in point.services}
-    places = {rsc.id: tuple(dict.fromkeys(each.node.name for part in primitives_of(rsc) for each in part.failures if each.node.online))
-              for rsc, state in seen.services if state == "running" and serves(rsc) and rsc.id not in told}  # fmt: skip
+    places = {
+        rsc.id: tuple(
+            dict.fromkeys(each.node.name for part in primitives_of(rsc) for each in part.failures if each.node.online)
+        )
+        for rsc, state in seen.services
+        if state == "running" and serves(rsc) and rsc.id not in told
+    }
     if names := tuple(name for name, nodes in places.items() if nodes):
         nodes = tuple(dict.fromkeys(node for name in names for node in places[name]))
-        barred = tuple(dict.fromkeys(node for rsc, _ in seen.services if rsc.id in names for node in barred_by_failures(seen.ws, rsc)))
-        point = remark("notice", "failed-before", names=names, nodes=nodes, runs=runs,
-                       barred=say("cluster.barred", nodes=barred) if barred else "")  # fmt: skip
+        barred = tuple(
+            dict.fromkeys(
+                node for rsc, _ in seen.services if rsc.id in names for node in barred_by_failures(seen.ws, rsc)
+            )
+        )
+        point = remark(
+            "notice",
+            "failed-before",
+            names=names,
+            nodes=nodes,
+            runs=runs,
+            barred=say("cluster.barred", nodes=barred) if barred else "",
+        )
         yield replace(point, services=names, commands=(f"quorate explain {names[0]}",))

@@ -55,7 +55,9 @@ def relevant(facts: Facts) -> Facts:
 
     running = facts.running
     if running is not None:
-        peers = {name: msgspec.structs.replace(peer, problems=left(peer.problems)) for name, peer in running.peers.items()}
+        peers = {
+            name: msgspec.structs.replace(peer, problems=left(peer.problems)) for name, peer in running.peers.items()
+        }
         running = msgspec.structs.replace(running, peers=peers)
     machine = msgspec.structs.replace(facts.machine, problems=left(facts.machine.problems))
     return msgspec.structs.replace(facts, machine=machine, running=running)
@@ -101,9 +103,6 @@ def _homes(storage: Storage) -> Iterator[Finding]:
             )
 
 
-# ---- the claims to a dead controller's disks ------------------------------------------------------------------------
-
-
 def _claims(facts: Facts, cib: Cib, storage: Storage) -> Iterator[Finding]:
     for node in (node.name for node in facts.settings.nodes):
         claim = storage.controllers.get(node)
@@ -127,7 +126,9 @@ def _claims(facts: Facts, cib: Cib, storage: Storage) -> Iterator[Finding]:
                 what=say("doctor.claim-stays", claim=claim, node=node, stays=stays, home=home),
                 where=in_configuration(claim),
                 remedy=say("doctor.let-claim-go-home"),
-                lines=(f"crm_resource --resource {claim} --meta --set-parameter resource-stickiness --parameter-value 0",),
+                lines=(
+                    f"crm_resource --resource {claim} --meta --set-parameter resource-stickiness --parameter-value 0",
+                ),
             )
 
 
@@ -147,11 +148,12 @@ def _given(cib: Cib, resource: str) -> dict[str, str]:
 
 def _home_score(cib: Cib, resource: str, node: str) -> int:
     constraints = cib.section("constraints")
-    found = [each for each in (constraints if constraints is not None else ()) if (each.get("rsc"), each.get("node")) == (resource, node)]
+    found = [
+        each
+        for each in (constraints if constraints is not None else ())
+        if (each.get("rsc"), each.get("node")) == (resource, node)
+    ]
     return max((score(each.get("score") or "0") for each in found), default=0)
-
-
-# ---- orders ---------------------------------------------------------------------------------------------------------
 
 
 def _orders(cib: Cib, storage: Storage) -> Iterator[Finding]:
@@ -159,7 +161,12 @@ def _orders(cib: Cib, storage: Storage) -> Iterator[Finding]:
     constraints = cib.section("constraints")
     for order in constraints.iterchildren("rsc_order") if constraints is not None else ():
         first, then = order.get("first") or "", order.get("then") or ""
-        if first in claims and then in sets and (order.get("kind") or "Mandatory") != "Optional" and order.get("score") != "0":
+        if (
+            first in claims
+            and then in sets
+            and (order.get("kind") or "Mandatory") != "Optional"
+            and order.get("score") != "0"
+        ):
             id = order.get("id", "")
             yield Finding(
                 code="storage-order",
@@ -171,9 +178,6 @@ def _orders(cib: Cib, storage: Storage) -> Iterator[Finding]:
             )
 
 
-# ---- fronts and ports -----------------------------------------------------------------------------------------------
-
-
 def _front(cib: Cib, volume: Volume) -> Iterator[Finding]:
     if not any(is_true(_meta(cib.find_id(name), "notify"), False) for name in (volume.front, volume.clone)):
         yield Finding(
@@ -182,7 +186,9 @@ def _front(cib: Cib, volume: Volume) -> Iterator[Finding]:
             what=say("doctor.front-without-notify", name=volume.clone or volume.front),
             where=in_configuration(volume.clone or volume.front),
             remedy=say("doctor.set-notify"),
-            lines=(f"crm_resource --resource {volume.clone or volume.front} --meta --set-parameter notify --parameter-value true",),
+            lines=(
+                f"crm_resource --resource {volume.clone or volume.front} --meta --set-parameter notify --parameter-value true",
+            ),
         )
     limit_ms = parse_interval_ms(_given(cib, volume.front).get("hold_limit"), 0) or 0
     if limit_ms >= CLIENT_MS:
@@ -203,7 +209,9 @@ def _port(cib: Cib, port: Port) -> Iterator[Finding]:
         return
     given = _given(cib, port.monitor)
     times, pause = given.get("repeat_count", ""), given.get("repeat_interval", "")
-    patience_ms = ((whole(times) if times.isdecimal() else 5) - 1) * (whole(pause) if pause.isdecimal() else 10) * 1000  # its defaults
+    patience_ms = (
+        ((whole(times) if times.isdecimal() else 5) - 1) * (whole(pause) if pause.isdecimal() else 10) * 1000
+    )  # its defaults
     if patience_ms > PORT_MS_MAX:
         yield Finding(
             code="storage-port-slow",
@@ -218,7 +226,6 @@ def _port(cib: Cib, port: Port) -> Iterator[Finding]:
         )
 
 
-# ---- NFS -------------------------------------------------------------------------------------------------------------
 # Finding about files that a storage set serves by NFS: nothing lets go what the server keeps for its clients, so the set cannot leave.
 
 NFS_CLIENTS = "storage-nfs-clients"

@@ -77,7 +77,9 @@ def _disks(facts: Facts, stance: Stance) -> Iterator[Finding]:
             continue
         times = disk_timing.times_of(facts.settings, arbiter)
         for device in (device for device in stance.devices if stance.fencing and device.agent == DISK_AGENT):
-            times = msgspec.structs.replace(times, fence_ms=_fencing_ms(facts.options, device), letter_ms=_number(device, "letter_wait"))
+            times = msgspec.structs.replace(
+                times, fence_ms=_fencing_ms(facts.options, device), letter_ms=_number(device, "letter_wait")
+            )
         for each in disk_timing.problems(times):
             yield Finding(
                 code="disk-times",
@@ -97,7 +99,6 @@ def _number(device: Device, name: str) -> int:
     return whole(text) if text.isdecimal() else 0
 
 
-# ---- time-outs of actions --------------------------------------------------------------------------------------------
 # Findings about time-outs that do not fit what the agents of this cluster really need.
 #
 # Decided here, for each action with a time-out:
@@ -154,7 +155,8 @@ def misfits(cib: Cib, found: Durations) -> list[Misfit]:
     return [
         msgspec.structs.replace(each, advised_s=max(other.advised_s for other in sharing[each.place]))
         for each in measured
-        if each.is_short or (each.advised_s and not any(other.is_short or not other.advised_s for other in sharing[each.place]))
+        if each.is_short
+        or (each.advised_s and not any(other.is_short or not other.advised_s for other in sharing[each.place]))
     ]
 
 
@@ -169,9 +171,15 @@ def _measured(cib: Cib, found: Durations) -> Iterator[Misfit]:
             if took is not None:
                 advised_s = _advised(operation, may_ms, took)
                 yield Misfit(
-                    resource=resource, holder=holder, operation=operation, interval=interval, may_ms=may_ms, took=took,
-                    is_short=advised_s * 1000 > may_ms, advised_s=advised_s,
-                )  # fmt: skip
+                    resource=resource,
+                    holder=holder,
+                    operation=operation,
+                    interval=interval,
+                    may_ms=may_ms,
+                    took=took,
+                    is_short=advised_s * 1000 > may_ms,
+                    advised_s=advised_s,
+                )
 
 
 def timeouts(facts: Facts) -> Iterator[Finding]:
@@ -186,9 +194,13 @@ def timeouts(facts: Facts) -> Iterator[Finding]:
 
 def _finding(found: list[Misfit], code: str, severity: Severity) -> Finding:
     return Finding(
-        code=code, severity=severity, what=_said(found), where=CONFIGURATION, remedy=say("doctor.fit-timeout"),
+        code=code,
+        severity=severity,
+        what=_said(found),
+        where=CONFIGURATION,
+        remedy=say("doctor.fit-timeout"),
         lines=tuple(dict.fromkeys(each.line for each in found))[:NAMED_MAX],
-    )  # fmt: skip
+    )
 
 
 def _said(found: list[Misfit]) -> Sentence:
@@ -197,13 +209,14 @@ def _said(found: list[Misfit]) -> Sentence:
     worst = max(found, key=lambda each: each.took.longest_ms / each.may_ms if each.is_short else each.may_ms)
     operation, resource, may_ms, took_ms = worst.operation, worst.resource, worst.may_ms, worst.took.longest_ms
     if not worst.is_short:
-        return say("doctor.timeout-long", names=names, operation=operation, resource=resource, may_ms=may_ms, took_ms=took_ms)
+        return say(
+            "doctor.timeout-long", names=names, operation=operation, resource=resource, may_ms=may_ms, took_ms=took_ms
+        )
     if not took_ms:
         return say("doctor.timeout-never", names=names, operation=operation, resource=resource, may_ms=may_ms)
-    return say("doctor.timeout-short", names=names, operation=operation, resource=resource, may_ms=may_ms, took_ms=took_ms)
-
-
-# ---- the rules -------------------------------------------------------------------------------------------------------------
+    return say(
+        "doctor.timeout-short", names=names, operation=operation, resource=resource, may_ms=may_ms, took_ms=took_ms
+    )
 
 
 def _advised(operation: str, may_ms: int, took: Took) -> int:
@@ -221,9 +234,6 @@ def _advised(operation: str, may_ms: int, took: Took) -> int:
 def _step(ms: int) -> int:
     """The time in seconds, rounded up to a value such as people write for time-outs."""
     return next((seconds for seconds in _STEPS_S if seconds * 1000 >= ms), -(-ms // 3600_000) * 3600)
-
-
-# ---- what is configured ----------------------------------------------------------------------------------------------------
 
 
 def _actions(cib: Cib, primitive: Element) -> Iterator[tuple[str, str, str, int]]:

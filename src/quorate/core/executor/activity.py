@@ -20,7 +20,6 @@ from quorate.model.entries import AS_STARTED, ActionRequest, HistoryCleared
 from . import results
 from .queue import Name
 
-# ---- the right to begin an action ------------------------------------------------------------------------------------
 # Whether this node may begin an action now: asked again at the moment of execution.
 # What ends or watches is always allowed. What brings a resource to life here needs the right to take over; or the right
 # to keep, when the resource has been here since this node last had the right to take over, so that nobody else can have
@@ -68,7 +67,9 @@ class Holdings:
         rights = self.situation.rights
         if requires == start_rights.NOTHING and self.situation.synced:
             return ""
-        if requires == start_rights.QUORUM and (rights.fence or rights.quorate):  # a remote node never has the right to fence
+        if requires == start_rights.QUORUM and (
+            rights.fence or rights.quorate
+        ):  # a remote node never has the right to fence
             return ""
         if request.agent_class == "stonith" and (rights.fence or rights.keep):
             return ""
@@ -81,7 +82,6 @@ class Holdings:
         return self.situation is not None and self.situation.rights.take_over
 
 
-# ---- the parameters of a stop ----------------------------------------------------------------------------------------
 # Chooses the agent and the parameters with which a resource is ended: those with which it was started, because the configuration may have
 # changed since, or not know it any more.
 
@@ -92,9 +92,23 @@ TELLING = MAKING | {"monitor"}  # what is asked with the parameters of the confi
 _ALWAYS_THERE = frozenset({"crm_feature_set"})
 # what an agent is told of the resource, whatever the operation: some do nothing at all, and say so with 0, without it
 _OF_RESOURCE = frozenset(
-    {"on_node", "on_node_uuid", "clone", "clone_max", "clone_node_max", "globally_unique", "notify", "promoted_max",
-     "promoted_node_max", "master_max", "master_node_max", "remote_node", "container", "bundle_node"}
-)  # fmt: skip
+    {
+        "on_node",
+        "on_node_uuid",
+        "clone",
+        "clone_max",
+        "clone_node_max",
+        "globally_unique",
+        "notify",
+        "promoted_max",
+        "promoted_node_max",
+        "master_max",
+        "master_node_max",
+        "remote_node",
+        "container",
+        "bundle_node",
+    }
+)
 
 
 def as_it_runs(request: ActionRequest, began: ActionRequest | None, seen: ActionRequest | None) -> ActionRequest:
@@ -160,9 +174,6 @@ def _of_resource(meta: Mapping[str, str]) -> dict[str, str]:
     return {name: value for name, value in meta.items() if name in _OF_RESOURCE}
 
 
-# ---- what may be running ---------------------------------------------------------------------------------------------
-
-
 SEEN_MAX = 8192
 
 
@@ -174,9 +185,13 @@ class Activity:
         self.active: dict[Name, ActionRequest] = {}
         self.changes = 0
         self._promoted: dict[Name, None] = {}
-        self._doubtful: dict[Name, ActionRequest] = {}  # may be active here: the former manager ran it, or no answer was clear
+        self._doubtful: dict[
+            Name, ActionRequest
+        ] = {}  # may be active here: the former manager ran it, or no answer was clear
         self._cleared: dict[Name, ActionRequest] = {}  # what brought to life those whose history was cleared since
-        self._last_seen: OrderedDict[Name, ActionRequest] = OrderedDict()  # with what each resource was looked for or begun here
+        self._last_seen: OrderedDict[Name, ActionRequest] = (
+            OrderedDict()
+        )  # with what each resource was looked for or begun here
         self._holdings = Holdings()
 
     def possible(self, starting: Mapping[Name, ActionRequest]) -> dict[Name, ActionRequest]:
@@ -234,8 +249,6 @@ class Activity:
                 if name in known:
                     known[name] = began
 
-    # ---- what came of an action -------------------------------------------------------------------------------------
-
     def note(self, name: Name, request: ActionRequest, ended: results.Outcome) -> None:
         rc, status, _ = ended
         operation, good = request.operation, status == 0 and rc == 0
@@ -280,7 +293,9 @@ class Activity:
     def _came_to_life(self, name: Name, request: ActionRequest, *, promoted: bool) -> None:
         former = self.active.get(name) or self._doubtful.get(name)
         self._doubtful.pop(name, None)
-        keeps = former is not None and former.operation in MAKING  # it knows with what it was started, as a probe does not
+        keeps = (
+            former is not None and former.operation in MAKING
+        )  # it knows with what it was started, as a probe does not
         if former is None or not keeps or request.operation == "start":
             self.active[name] = request
         else:

@@ -43,6 +43,10 @@ def monitor_effect(request: ActionRequest, run: str) -> fx.RunFenceAgent:
         name: value for name, value in parameters.items() if not name.startswith(_CONTROL) and name not in _NOT_PASSED
     }
     return fx.RunFenceAgent(
-        key=run, agent=request.agent, action=action, timeout_ms=monitor_timeout_ms(request), parameters={"action": action, **passed},
+        key=run,
+        agent=request.agent,
+        action=action,
+        timeout_ms=monitor_timeout_ms(request),
+        parameters={"action": action, **passed},
         device=request.resource,
-    )  # fmt: skip
+    )

@@ -83,15 +83,15 @@ class Gaps:
         held = [resource for resource, gap in self._gaps.items() if gap.is_held]
         return [(resource, say("services.held", resource=resource, node=self._node)) for resource in held]
 
-    # ---- the event and the monitor's answers ------------------------------------------------------------------------
-
     def open(self, event: ev.ServiceNews, monitor: Recurring, now: int) -> None:
         """Note an event. Further events do not prolong a gap, and the first known cause stays."""
         resource = monitor.request.resource
         gap = self._gaps.get(resource)
         if gap is None or gap.monitor is None or (now >= gap.due and not gap.is_held):
             until = now + (RESTART_NS if event.about == "service" and not event.has_crashed else GAP_NS)
-            gap = self._add(resource, Gap(monitor=monitor.request, began=now, due=max(now, monitor.due), intended_until=until))
+            gap = self._add(
+                resource, Gap(monitor=monitor.request, began=now, due=max(now, monitor.due), intended_until=until)
+            )
         gap.last_event = now
         if gap.cause == "unknown":
             gap.cause = "crash" if event.has_crashed else "stop" if event.was_stopped else "unknown"
@@ -101,7 +101,9 @@ class Gaps:
         down, so there the question alone begins a failover."""
         return recovery != "lasting" or self._gaps[monitor.resource].cause == "crash"
 
-    def holds(self, monitor: ActionRequest, outcome: results.Outcome, recovery: Recovery, is_recovering: bool, now: int) -> bool:
+    def holds(
+        self, monitor: ActionRequest, outcome: results.Outcome, recovery: Recovery, is_recovering: bool, now: int
+    ) -> bool:
         """Return whether the bad answer of an early monitor is kept out of the log for now."""
         gap = self._gaps.get(monitor.resource)
         if gap is None:
@@ -149,19 +151,30 @@ class Gaps:
             gap.is_overdue = gap.intended_until <= now < gap.due
             self._last_failure, self._recovery_until = gap, now + GAP_NS
         elif begun_at < gap.last_event:
-            if now >= gap.due and gap.monitor is not None and gap.monitor.key == monitor.key:  # this was the regular run
+            if (
+                now >= gap.due and gap.monitor is not None and gap.monitor.key == monitor.key
+            ):  # this was the regular run
                 gap.due = now + monitor.interval_ms * MILLISECOND
         elif gap.monitor is None or gap.monitor.key == monitor.key or now >= gap.due:
             self._close(monitor.resource)
-
-    # ---- the recovery -----------------------------------------------------------------------------------------------
 
     def note_request(self, request: ActionRequest, now: int) -> None:
         """Note that the cluster asks for a single action. A service that is stopped right after an event of another one may depend on
         it, and then meets the same gap."""
         resource, failure = request.resource, self._last_failure
-        if request.operation == "stop" and resource not in self._gaps and failure is not None and now < self._recovery_until:
-            shared = Gap(monitor=None, began=failure.began, due=failure.due, intended_until=failure.intended_until, cause=failure.cause)
+        if (
+            request.operation == "stop"
+            and resource not in self._gaps
+            and failure is not None
+            and now < self._recovery_until
+        ):
+            shared = Gap(
+                monitor=None,
+                began=failure.began,
+                due=failure.due,
+                intended_until=failure.intended_until,
+                cause=failure.cause,
+            )
             self._add(resource, shared)
         if (gap := self._gaps.get(resource)) is not None and request.operation in ("stop", *STARTING):
             self._end_probes(resource, gap)
@@ -170,7 +183,11 @@ class Gaps:
         """Return the monitor with which to probe the service before this action. The stop would remove the evidence that the gap has
         ended, and the failure would count for good."""
         gap = self._gaps.get(request.resource)
-        if gap is None or gap.monitor is None or not (gap.is_overdue and self._can_clear and request.operation == "stop"):
+        if (
+            gap is None
+            or gap.monitor is None
+            or not (gap.is_overdue and self._can_clear and request.operation == "stop")
+        ):
             return None
         gap.is_overdue = False
         return msgspec.structs.replace(gap.monitor, timeout_ms=min(gap.monitor.timeout_ms, LAST_PROBE_MS))
@@ -186,7 +203,9 @@ class Gaps:
             return is_short or gap.cause != "crash"
         return request.operation == "start" and is_short and gap.cause != "crash"
 
-    def note_result(self, request: ActionRequest, outcome: results.Outcome, has_failed: bool, now: int) -> results.Outcome:
+    def note_result(
+        self, request: ActionRequest, outcome: results.Outcome, has_failed: bool, now: int
+    ) -> results.Outcome:
         """Note the final result of a single action, and return what the log is to have of it."""
         resource = request.resource
         gap = self._gaps.get(resource)
@@ -211,12 +230,14 @@ class Gaps:
         rc, status, reason = outcome
         return results.OCF_ERROR if rc == _OCF_NOT_CONFIGURED else rc, status, reason
 
-    # ---- afterwards -------------------------------------------------------------------------------------------------
-
     def lift_ban(self, resource: str, now: int) -> None:
         """Have the failed start forgotten. This is repeated until the log has it."""
         self._effects.report("notice", "failed-start-forgotten", resource=resource)
-        self._effects.log(HistoryCleared(request="", node=self._node, resource=resource, operation="start", failures_only=True, exact=True))
+        self._effects.log(
+            HistoryCleared(
+                request="", node=self._node, resource=resource, operation="start", failures_only=True, exact=True
+            )
+        )
         self._effects.set_timer(BAN_TIMER + resource, now + BAN_NS)
 
     def find_probed(self, resource: str) -> ActionRequest | None:

@@ -56,9 +56,17 @@ class Executor(ManagerPart):
     what would follow from a failure of this monitor. `is_remote`: this is a remote node, which writes only results into the log."""
 
     EVENTS = (
-        ev.Started, ev.WallClock, ev.Situation, ev.Applied, ev.Committed, ev.EntryLost, ev.AgentExited, ev.AgentSlow, ev.ServiceNews,
+        ev.Started,
+        ev.WallClock,
+        ev.Situation,
+        ev.Applied,
+        ev.Committed,
+        ev.EntryLost,
+        ev.AgentExited,
+        ev.AgentSlow,
+        ev.ServiceNews,
         ev.MetadataLoaded,
-    )  # fmt: skip
+    )
     TIMERS = (_TIMER,)
 
     def __init__(
@@ -97,8 +105,6 @@ class Executor(ManagerPart):
         self._calls = 0
         self._run_number = 0
         self._wall = (0, 0)  # wall seconds and BOOTTIME when they were told
-
-    # ---- for the manager -------------------------------------------------------------------------------------------
 
     def handle(self, event: ev.Routed, moment: Moment) -> list[fx.Effect]:
         now = moment.now
@@ -152,8 +158,14 @@ class Executor(ManagerPart):
     def slow(self) -> tuple[tuple[str, Sentence], ...]:
         """Operations under way of which somebody has seen what they wait for, and services that are given time to come back: the
         resource, and a sentence."""
-        jobs = [(each.current.request, each.current.slow) for each in self._instances.values() if each.current is not None]
-        slow = [(request.resource, queue.takes_long(request, seen)) for request, seen in jobs if seen is not None and seen.cause]
+        jobs = [
+            (each.current.request, each.current.slow) for each in self._instances.values() if each.current is not None
+        ]
+        slow = [
+            (request.resource, queue.takes_long(request, seen))
+            for request, seen in jobs
+            if seen is not None and seen.cause
+        ]
         return (*self._gaps.describe_held(), *slow)
 
     @property
@@ -219,11 +231,13 @@ class Executor(ManagerPart):
                 instance.jobs = deque(job for job in instance.jobs if job.request.operation in ENDING)
                 for job in dropped:
                     self._finish(job, results.refused(STOPS_ALL), now)
-            self._effects.report("warning", "stopping-all", resources=" ".join(name for name in self.active() if name not in self._spared))
+            self._effects.report(
+                "warning",
+                "stopping-all",
+                resources=" ".join(name for name in self.active() if name not in self._spared),
+            )
             self._stop_next(now)
         return self._effects.take()
-
-    # ---- the log ---------------------------------------------------------------------------------------------------
 
     def _committed(self, entry: Entry, now: int) -> None:
         match entry:
@@ -272,7 +286,9 @@ class Executor(ManagerPart):
             if request.operation not in LEAVES_MONITORS:
                 self._cancel_all_recurring(instance)
             self._gaps.note_request(request, now)
-            for job in [job for job in instance.jobs if request.operation == "stop" and job.not_before > now and not job.tries]:
+            for job in [
+                job for job in instance.jobs if request.operation == "stop" and job.not_before > now and not job.tries
+            ]:
                 instance.jobs.remove(job)
                 self._ended(instance, job, results.refused(say("reasons.delayed-stop")), now)
             call_id, not_before = self._calls, now + request.start_delay_ms * MILLISECOND
@@ -302,8 +318,6 @@ class Executor(ManagerPart):
                     monitor.reported = None
                 else:
                     self._drop_recurring(instance, monitor)
-
-    # ---- recurring actions -----------------------------------------------------------------------------------------
 
     def _begin_recurring(self, instance: ResourceQueue, request: ActionRequest, now: int) -> None:
         monitor = Recurring(request=request, call_id=self._calls)
@@ -376,8 +390,6 @@ class Executor(ManagerPart):
         if is_news:
             self._effects += queue.reports(job.request, found, event.look)
 
-    # ---- running ---------------------------------------------------------------------------------------------------
-
     def _instance(self, name: Name) -> ResourceQueue:
         found = self._instances.get(name)
         if found is None:
@@ -406,8 +418,14 @@ class Executor(ManagerPart):
             instance.jobs.popleft()
             refusal = self._refusal(job, instance.name)
             if refusal:
-                self._effects.report("warning", "action-refused", key=job.request.key, resource=instance.name[1],
-                             operation=job.request.operation, why=refusal)  # fmt: skip
+                self._effects.report(
+                    "warning",
+                    "action-refused",
+                    key=job.request.key,
+                    resource=instance.name[1],
+                    operation=job.request.operation,
+                    why=refusal,
+                )
                 self._ended(instance, job, results.refused(refusal), now)
                 continue
             self._begin(instance, job, counted, now)
@@ -421,7 +439,9 @@ class Executor(ManagerPart):
             self._ended(instance, job, (results.OCF_OK, 0, ""), now)
         for job in [job for job in instance.jobs if job.local and not job.is_own_probe]:
             job.local = False
-            self._stopped_locally(instance.name, (results.OCF_ERROR, TIMEOUT, "what ran before could not be ended"), now)
+            self._stopped_locally(
+                instance.name, (results.OCF_ERROR, TIMEOUT, "what ran before could not be ended"), now
+            )
 
     def _refusal(self, job: AgentJob, name: Name) -> str:
         if job.request.operation in GRANTING and self._stopping is not None:
@@ -490,7 +510,9 @@ class Executor(ManagerPart):
         job, instance.current = instance.current, None
         self._wall = (event.started_at + event.execution_ms // 1000, now) if event.started_at else self._wall
         if event.alive:
-            self._effects.report("error", "agent-survives", resource=job.request.resource, operation=job.request.operation)
+            self._effects.report(
+                "error", "agent-survives", resource=job.request.resource, operation=job.request.operation
+            )
         for code, processes in (("stop-ended-more", event.ended), ("stop-left-others", event.left)):
             if processes:
                 self._effects.report("notice", code, resource=job.request.resource, processes=", ".join(processes))
@@ -533,10 +555,13 @@ class Executor(ManagerPart):
             if instance is not None:
                 self._advance(instance, now)
 
-    # ---- what came of it -------------------------------------------------------------------------------------------
-
     def _ended(
-        self, instance: ResourceQueue, job: AgentJob, ended: results.Outcome, now: int, event: ev.AgentExited | None = None
+        self,
+        instance: ResourceQueue,
+        job: AgentJob,
+        ended: results.Outcome,
+        now: int,
+        event: ev.AgentExited | None = None,
     ) -> None:
         if job.is_own_probe:
             self._probed(instance, job, ended, now)
@@ -553,7 +578,9 @@ class Executor(ManagerPart):
         if monitor is not None and event is not None:
             self._news.monitored(instance.name, event)
         if monitor is None and event is not None and not job.local and not event.is_refused:
-            may_retry = has_answered_badly and not (self.is_stopping or instance.jobs or event.alive or event.system_stops)
+            may_retry = has_answered_badly and not (
+                self.is_stopping or instance.jobs or event.alive or event.system_stops
+            )
             if may_retry and self._gaps.retries(job.request, ended, now):
                 self._retry(instance, job, ended, now)
                 return
@@ -573,7 +600,9 @@ class Executor(ManagerPart):
     ) -> results.Outcome | None:
         """The outcome to record in place of a failure if the service is only slow and answers its clients; else None."""
         since, monitor.told_since = monitor.told_since, 0
-        is_late = event.timed_out and not event.alive and monitor.last is not None and monitor.last[0] in results.ACTIVE_CODES
+        is_late = (
+            event.timed_out and not event.alive and monitor.last is not None and monitor.last[0] in results.ACTIVE_CODES
+        )
         if not is_late or job.slow is None or not job.slow.is_alive or not self._only_tells(instance.name[1]):
             return None
         if since and now - since > queue.TOLD_NS:
@@ -634,14 +663,16 @@ class Executor(ManagerPart):
         wall, at = self._wall
         return wall + (now - at) // SECOND if wall else 0
 
-    # ---- gaps ------------------------------------------------------------------------------------------------------
-
-    def _counts(self, job: AgentJob, monitor: Recurring, ended: results.Outcome, event: ev.AgentExited, now: int) -> bool:
+    def _counts(
+        self, job: AgentJob, monitor: Recurring, ended: results.Outcome, event: ev.AgentExited, now: int
+    ) -> bool:
         """Return whether the answer of a recurring monitor goes into the log."""
         request = monitor.request
         is_bad = has_failed(effective_rc(ended[0]), ended[1], request.key)
         is_early = is_bad and monitor.heard is not None and not event.alive and not event.system_stops
-        is_held = is_early and self._gaps.holds(request, ended, self._predict_recovery(request), event.is_recovering, now)
+        is_held = is_early and self._gaps.holds(
+            request, ended, self._predict_recovery(request), event.is_recovering, now
+        )
         if not news.counts(monitor, is_bad, event.system_stops, is_held):
             return False
         if not is_bad and self._gaps.refutes_failure(request.resource, now):
@@ -652,7 +683,9 @@ class Executor(ManagerPart):
     def _retry(self, instance: ResourceQueue, job: AgentJob, ended: results.Outcome, now: int) -> None:
         request = job.request
         if not job.tries:
-            self._effects.report("notice", "action-retried", resource=request.resource, operation=request.operation, rc=str(ended[0]))
+            self._effects.report(
+                "notice", "action-retried", resource=request.resource, operation=request.operation, rc=str(ended[0])
+            )
         self._activity.note(instance.name, request, ended)
         job.tries, job.not_before, job.slow = job.tries + 1, now + gaps.RETRY_NS, None
         instance.jobs.appendleft(job)
@@ -672,7 +705,9 @@ class Executor(ManagerPart):
 
     def _queue_probe(self, instance: ResourceQueue, monitor: ActionRequest, now: int) -> None:
         self._calls += 1
-        instance.jobs.append(AgentJob(request=probe_request(monitor, self._calls), call_id=self._calls, queued_at=now, local=True))
+        instance.jobs.append(
+            AgentJob(request=probe_request(monitor, self._calls), call_id=self._calls, queued_at=now, local=True)
+        )
 
     def _probed(self, instance: ResourceQueue, job: AgentJob, ended: results.Outcome, now: int) -> None:
         is_active = ended[1] == COMPLETE and ended[0] in results.ACTIVE_CODES
@@ -682,7 +717,11 @@ class Executor(ManagerPart):
 
     def _drop_own_probe(self, instance: ResourceQueue, now: int) -> None:
         """Nothing waits for a probe that the cluster has not asked for."""
-        jobs = [job for job in (*instance.jobs, instance.current) if job is not None and job.is_own_probe and not job.given_up]
+        jobs = [
+            job
+            for job in (*instance.jobs, instance.current)
+            if job is not None and job.is_own_probe and not job.given_up
+        ]
         for job in jobs:
             job.given_up = True
             if job is instance.current:
@@ -690,8 +729,6 @@ class Executor(ManagerPart):
             else:
                 instance.jobs.remove(job)
             self._gaps.note_probe(instance.name[1], False, now)
-
-    # ---- timers ----------------------------------------------------------------------------------------------------
 
     def _timer(self, name: str, now: int) -> None:
         if name.startswith(METADATA_TIMER):
@@ -721,11 +758,13 @@ class Executor(ManagerPart):
         if self._timers.pop(name, None) is not None:
             self._effects.cancel_timer(name)
 
-    # ---- stopping everything ---------------------------------------------------------------------------------------
-
     def _stop_next(self, now: int) -> None:
         assert self._stopping is not None
-        waiting = [name for name in reversed(self._activity.active) if name not in self._stopping and name[1] not in self._spared]
+        waiting = [
+            name
+            for name in reversed(self._activity.active)
+            if name not in self._stopping and name[1] not in self._spared
+        ]
         if not waiting:
             failed = [resource for node, resource in self._stopping if (node, resource) in self._activity.active]
             if failed:
@@ -745,7 +784,9 @@ class Executor(ManagerPart):
 
     def _stopped_locally(self, name: Name, ended: results.Outcome, now: int) -> None:
         if ended[:2] != (0, 0):
-            self._effects.report("error", "stop-failed", resource=name[1], reason=in_words(ended[2]) or f"code {ended[0]}")
+            self._effects.report(
+                "error", "stop-failed", resource=name[1], reason=in_words(ended[2]) or f"code {ended[0]}"
+            )
         if self._stopping is not None:
             self._stop_next(now)
 

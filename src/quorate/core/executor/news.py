@@ -46,11 +46,15 @@ class News:
         """Return whether the monitor is to begin at `heard.at`. If not, it is on its way already, or the event is passed over and the next
         monitor finds what there is to find."""
         current = instance.current
-        if event.about == "service" and not event.is_supervised:  # the supervisor has ended, too: nobody starts it again
+        if (
+            event.about == "service" and not event.is_supervised
+        ):  # the supervisor has ended, too: nobody starts it again
             for earlier in filter(None, (monitor.heard, monitor.late)):
                 earlier.is_supervised = False
         is_running = current is not None and current.recurring is monitor
-        if (monitor.late if is_running else monitor.heard) is not None or (at := self._next_turn(instance.name, now)) is None:
+        if (monitor.late if is_running else monitor.heard) is not None or (
+            at := self._next_turn(instance.name, now)
+        ) is None:
             return False
         heard = EarlyCheck(at=at, is_supervised=event.is_supervised)
         if is_running:
@@ -76,7 +80,9 @@ def find_monitor(instance: ResourceQueue) -> Recurring | None:
     if any(job.recurring is None for job in jobs):
         return None
     monitors = [each for each in instance.recurring.values() if each.request.operation == "monitor"]
-    monitors = [each for each in monitors if each.last is not None or not each.request.start_delay_ms]  # the service may need that time
+    monitors = [
+        each for each in monitors if each.last is not None or not each.request.start_delay_ms
+    ]  # the service may need that time
     return min(monitors, key=lambda monitor: monitor.request.interval_ms, default=None)
 
 
@@ -117,7 +123,9 @@ def concerned(event: ev.ServiceNews, instances: Iterable[ResourceQueue]) -> Iter
     wanted = _as_written(event.about, event.name)
     for instance in instances:
         requests = [each.request for each in instance.recurring.values() if each.request.operation == "monitor"]
-        if any(_as_written(event.about, value) == wanted for request in requests for value in request.parameters.values()):
+        if any(
+            _as_written(event.about, value) == wanted for request in requests for value in request.parameters.values()
+        ):
             yield instance
 
 

@@ -15,7 +15,9 @@ from quorate.model.ids import MILLISECOND
 
 from .queue import AgentJob, Name
 
-PROMPT_NS = 1_500 * MILLISECOND  # Events bring a monitor forward once a second at most. A later one was not caused by the event.
+PROMPT_NS = (
+    1_500 * MILLISECOND
+)  # Events bring a monitor forward once a second at most. A later one was not caused by the event.
 PENDING_MAX = 16  # for each service; beyond that, a new event replaces the newest one
 _KINDS = {"systemd": "unit", "service": "service"}  # The class `service` stands for a unit or for an init script.
 
@@ -66,8 +68,14 @@ class Onsets:
         if onset is None:
             return None
         news = onset.event.news
-        kind, name = (_KINDS.get(request.agent_class, "process"), request.agent) if news.about == "service" else (news.about, news.name)
-        return ServiceEvent(kind=kind, name=name, age_ms=(now - onset.event.at) // MILLISECOND, is_confirmed=onset.is_confirmed)
+        kind, name = (
+            (_KINDS.get(request.agent_class, "process"), request.agent)
+            if news.about == "service"
+            else (news.about, news.name)
+        )
+        return ServiceEvent(
+            kind=kind, name=name, age_ms=(now - onset.event.at) // MILLISECOND, is_confirmed=onset.is_confirmed
+        )
 
 
 def _has_failed_before(job: AgentJob) -> bool:

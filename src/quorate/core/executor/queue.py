@@ -83,7 +83,6 @@ class ResourceQueue(msgspec.Struct, kw_only=True):
         return self.current is None and not self.jobs and not self.recurring
 
 
-# ---- actions that take long ------------------------------------------------------------------------------------------
 # What this node keeps and tells of a look at their processes. What they wait for is judged in `core/slowness`. `AgentSlow` says when a
 # look comes.
 
@@ -109,13 +108,23 @@ def judged(look: WaitSample, before: Slow | None, after_ns: int) -> Slow:
     """A look that finds nothing does not contradict the one before it; one that finds something else does."""
     found = cause(look)
     if found is None:
-        return msgspec.structs.replace(before, is_alive=False) if before is not None else Slow(None, (), after_ns, is_alive=False)
+        return (
+            msgspec.structs.replace(before, is_alive=False)
+            if before is not None
+            else Slow(None, (), after_ns, is_alive=False)
+        )
     return Slow(found.said, found.subject, after_ns, is_alive(look, found))
 
 
 def takes_long(request: ActionRequest, slow: Slow) -> Sentence:
-    return say("slowness.takes-long", resource=request.resource, operation=request.operation, time=f"{slow.after_ns / SECOND:.0f}s",
-               limit=f"{request.timeout_ms / 1000:g}s", why=slow.said)  # fmt: skip
+    return say(
+        "slowness.takes-long",
+        resource=request.resource,
+        operation=request.operation,
+        time=f"{slow.after_ns / SECOND:.0f}s",
+        limit=f"{request.timeout_ms / 1000:g}s",
+        why=slow.said,
+    )
 
 
 def reports(request: ActionRequest, slow: Slow, look: WaitSample) -> list[fx.Report]:

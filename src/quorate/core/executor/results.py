@@ -34,7 +34,6 @@ from quorate.model.words import in_words
 from .devices import monitor_timeout_ms
 from .queue import AgentJob
 
-# ---- the agent's metadata --------------------------------------------------------------------------------------------
 # What the executor needs of an agent's metadata: which parameters cannot be reloaded, which are secret.
 # They stand in the history as `op-force-restart` and `op-secure-params`. Source: Pacemaker Administration, "Agents"; OCF resource agent
 # API 1.0 and 1.1.
@@ -63,9 +62,6 @@ def read_facts(xml: bytes) -> ParameterFacts | None:
 def spaced(names: tuple[str, ...]) -> str:
     """The names with spaces around them, as Pacemaker keeps such a list, so that " name " can be searched in it; empty for none."""
     return f"  {' '.join(names)}  " if names else ""
-
-
-# ---- results ---------------------------------------------------------------------------------------------------------
 
 
 OUTPUT_CHARACTERS_MAX = 4000
@@ -133,10 +129,16 @@ def outcome(event: AgentExited, request: ActionRequest) -> Outcome:
 def only_slow(request: ActionRequest, *, is_promoted: bool) -> Outcome:
     """The outcome of a monitor that ran out of time, while the service answers its clients. Pacemaker has a code for what runs and is not
     well."""
-    return OCF_DEGRADED_PROMOTED if is_promoted else OCF_DEGRADED, COMPLETE, say("slowness.told", time=f"{request.timeout_ms / 1000:g}s")
+    return (
+        OCF_DEGRADED_PROMOTED if is_promoted else OCF_DEGRADED,
+        COMPLETE,
+        say("slowness.told", time=f"{request.timeout_ms / 1000:g}s"),
+    )
 
 
-def with_last_words(ended: Outcome, event: AgentExited | None, request: ActionRequest, waited_for: Said = "") -> Outcome:
+def with_last_words(
+    ended: Outcome, event: AgentExited | None, request: ActionRequest, waited_for: Said = ""
+) -> Outcome:
     """An outcome for the history. A failure says what the agent wrote last, and which code it gave if the recorded one does not tell. One
     that ran out of time says what it waited for, if that is known.
     What makes a monitor's result news is the plain outcome: the words of an agent may have another time in them at each run."""
@@ -146,8 +148,12 @@ def with_last_words(ended: Outcome, event: AgentExited | None, request: ActionRe
     if event.timed_out and waited_for:
         reason = say("slowness.behind" if event.reason else "reasons.with-why", what=reason, why=waited_for)
     exact = event.rc if event.exit_code is None else event.exit_code
-    is_told = exact == rc and rc in _NAMED_CODES or f"code {exact}" in in_words(reason) or event.timed_out or event.killed
-    errors = "" if request.agent_class == "stonith" and not event.timed_out else event.errors  # the reason is of them already
+    is_told = (
+        exact == rc and rc in _NAMED_CODES or f"code {exact}" in in_words(reason) or event.timed_out or event.killed
+    )
+    errors = (
+        "" if request.agent_class == "stonith" and not event.timed_out else event.errors
+    )  # the reason is of them already
     if request.agent_class in _SCRIPTS and not errors.strip():
         errors = event.output[-OUTPUT_CHARACTERS_MAX:]  # init scripts tell it where people see it
     return rc, status, in_full(reason, None if is_told else exact, errors)
@@ -223,7 +229,6 @@ def action_result(ended: EndedAction, facts: ParameterFacts | None) -> ActionRes
     )
 
 
-# ---- results that wait for metadata ----------------------------------------------------------------------------------
 # The agent's metadata says what of the parameters the log must know.
 
 FACTS_MAX = 512

@@ -59,7 +59,9 @@ _STEPS = {"off": "reasons.step-off", "on": "reasons.step-on", "reboot": "reasons
 METADATA_WAIT_NS = 5 * SECOND  # then the agent is taken to be as most are
 LIST_VALID_NS = 60 * SECOND  # how long a device's list of hosts is believed, as Pacemaker
 LEAVES_TOKENS, LEAVES_NS = 5, 5 * SECOND  # a member that is off has left the view after so many tokens and so long
-LOOK_AGAIN_NS = 10 * SECOND  # while a further attempt waits for its turn, the device is asked so often whether the target is off
+LOOK_AGAIN_NS = (
+    10 * SECOND
+)  # while a further attempt waits for its turn, the device is asked so often whether the target is off
 RETRY_SHARE = 0.7  # an action that has used more of its timeout is not tried again, as Pacemaker
 
 
@@ -113,8 +115,12 @@ class FenceExecution:
         self.turns: dict[str, Turns] = {}  # by target, of the races that this node has asked to fence in
         self._facts = facts
         self._wall = wall
-        self._lists: dict[str, tuple[int, frozenset[str], Device]] = {}  # device -> read at, hosts, as it was configured
-        self._listless: dict[str, Device] = {}  # have never given a list, as they are configured: asked for a node's status instead
+        self._lists: dict[
+            str, tuple[int, frozenset[str], Device]
+        ] = {}  # device -> read at, hosts, as it was configured
+        self._listless: dict[
+            str, Device
+        ] = {}  # have never given a list, as they are configured: asked for a node's status instead
         self._situation: ev.Situation | None = None
         self._effects: list[fx.Effect] = []
 
@@ -126,8 +132,6 @@ class FenceExecution:
         """Return this partition's turns if it races against this boot of the target."""
         turns = self.turns.get(target)
         return turns if turns is not None and turns.boot_id == boot_id else None
-
-    # ---- inputs -----------------------------------------------------------------------------------------------------
 
     def begin(self, request: entries.FenceRequest, now: int, state: ReplicatedState) -> list[fx.Effect]:
         """The request is committed and names this node."""
@@ -297,8 +301,6 @@ class FenceExecution:
         self._make_room(now, state)
         return self._take()
 
-    # ---- the way of a job -------------------------------------------------------------------------------------------
-
     def _go_on(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
         if job.off_by:
             self._believe(job, now, state)
@@ -327,7 +329,9 @@ class FenceExecution:
         if not wait_ns:
             self._run(job, now, state)
             return
-        self._report("info", "fencing-delayed", job, device=job.steps[0].device.id, delay_ms=str(wait_ns // MILLISECOND))
+        self._report(
+            "info", "fencing-delayed", job, device=job.steps[0].device.id, delay_ms=str(wait_ns // MILLISECOND)
+        )
         job.acts_at += wait_ns  # this wait is not measured as the device's time
         self._wait(job, now + wait_ns)
 
@@ -429,11 +433,20 @@ class FenceExecution:
         status."""
         last = self._last_list(device)
         if last is not None:
-            self._report("warning", "fencing-list-failed", job, device=device.id, reason=reason_of(event), instead="its last list")
+            self._report(
+                "warning",
+                "fencing-list-failed",
+                job,
+                device=device.id,
+                reason=reason_of(event),
+                instead="its last list",
+            )
             return device.alias(job.request.target).lower() in last[1]
         can_be_asked = len(questions(device, self._facts.get(device.agent, UNKNOWN_AGENT))) > 1
         if can_be_asked and not event.missing and not event.alive:
-            self._report("warning", "fencing-list-failed", job, device=device.id, reason=reason_of(event), instead="status")
+            self._report(
+                "warning", "fencing-list-failed", job, device=device.id, reason=reason_of(event), instead="status"
+            )
             self._listless[device.id] = device
             return None
         return False
@@ -447,7 +460,12 @@ class FenceExecution:
             return
         answered = not event.timed_out and event.rc in ((0,) if question == "list" else (0, 2))
         timeout_ms = device.action_timeout_ms(question, CHECK_TIMEOUT_MS)
-        if not answered and not job.told and job.questions < device.tries(question) and self._has_time(job, timeout_ms, event, now):
+        if (
+            not answered
+            and not job.told
+            and job.questions < device.tries(question)
+            and self._has_time(job, timeout_ms, event, now)
+        ):
             self._run(job, now, state)
             return
         job.questions = job.began = 0
@@ -468,8 +486,11 @@ class FenceExecution:
             self._run(job, now, state)
         else:
             is_unknown = event.rc == 0
-            reason = say("reasons.not-on-list", device=device.id, node=target) if is_unknown else (
-                say("reasons.of-device", device=device.id, why=reason_of(event)))
+            reason = (
+                say("reasons.not-on-list", device=device.id, node=target)
+                if is_unknown
+                else (say("reasons.of-device", device=device.id, why=reason_of(event)))
+            )
             self._level_failed(job, reason, now, state)
 
     def _start_agent(
@@ -533,7 +554,11 @@ class FenceExecution:
         if job.told:
             self._drop(job)
             return
-        if job.tries < step.tries and self._has_time(job, step.timeout_ms, event, now) and not self._wait_for_turn_ns(job, now):
+        if (
+            job.tries < step.tries
+            and self._has_time(job, step.timeout_ms, event, now)
+            and not self._wait_for_turn_ns(job, now)
+        ):
             job.tries += 1
             self._run(job, now, state)
             return
@@ -579,7 +604,14 @@ class FenceExecution:
             self._level_failed(job, say("reasons.ran-on-device", device=device), now, state)
             return
         took_ms = 0 if job.was_off else max(1, (job.off_at - job.acts_at) // MILLISECOND)
-        self._tell(job, job.off_at, confirmed=True, device=device, reason=say("reasons.ran-on") if is_here else "", took_ms=took_ms)
+        self._tell(
+            job,
+            job.off_at,
+            confirmed=True,
+            device=device,
+            reason=say("reasons.ran-on") if is_here else "",
+            took_ms=took_ms,
+        )
         if job.step < len(job.steps):
             self._run(job, now, state)
         else:
@@ -607,8 +639,6 @@ class FenceExecution:
     def _level_failed(self, job: FenceJob, reason: Said, now: int, state: ReplicatedState) -> None:
         job.reasons.append(reason)
         self._next_level(job, now, state)
-
-    # ---- whether it may go on ---------------------------------------------------------------------------------------
 
     def _obstacle(self, job: FenceJob, now: int, state: ReplicatedState) -> str:
         """Why nothing more may be done for this request; "" if there is nothing in the way."""
@@ -653,14 +683,20 @@ class FenceExecution:
                 self._finish(job, now, reason=together(job.reasons) or say("reasons.time-used"))
         return True
 
-    # ---- the end ----------------------------------------------------------------------------------------------------
-
     def _finish(self, job: FenceJob, now: int, *, reason: Said, void: bool = False) -> None:
         self._tell(job, now, confirmed=False, device="", reason=reason, void=void)
         self._drop(job)
 
     def _tell(
-        self, job: FenceJob, now: int, *, confirmed: bool, device: str, reason: Said = "", void: bool = False, took_ms: int = 0
+        self,
+        job: FenceJob,
+        now: int,
+        *,
+        confirmed: bool,
+        device: str,
+        reason: Said = "",
+        void: bool = False,
+        took_ms: int = 0,
     ) -> None:
         request = job.request
         result = entries.FenceResult(

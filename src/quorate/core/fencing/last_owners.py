@@ -90,9 +90,18 @@ class _Counted:
 
 
 _SAYS_NOTHING = (  # entries after which every node runs what it ran
-    entries.AttributeUpdate, entries.ActionCancel, entries.FenceRequest, entries.ArbiterGrant, entries.TakeoverWord, entries.ShutdownAsked,
-    entries.IdleAsked, entries.Noted, entries.PromiseStated, entries.PromisesStored, entries.LineageOpened,
-)  # fmt: skip
+    entries.AttributeUpdate,
+    entries.ActionCancel,
+    entries.FenceRequest,
+    entries.ArbiterGrant,
+    entries.TakeoverWord,
+    entries.ShutdownAsked,
+    entries.IdleAsked,
+    entries.Noted,
+    entries.PromiseStated,
+    entries.PromisesStored,
+    entries.LineageOpened,
+)
 
 
 class LastOwners:
@@ -104,13 +113,17 @@ class LastOwners:
         self.shared: Mapping[str, Load] | None = None
         self.parted: frozenset[int] = frozenset()
         self.met: frozenset[int] = frozenset()
-        self.has_earlier_release = False  # the last shared view had a member whose fencing delay leaves no room for retries
+        self.has_earlier_release = (
+            False  # the last shared view had a member whose fencing delay leaves no room for retries
+        )
         self._members: frozenset[int] = frozenset()
         self._steps: deque[_Step] = deque(maxlen=STEPS_MAX)
         self._seen: tuple[int, ...] = ()
         self._counted: dict[str, _Counted] = {}
         self._counted_at = 0  # `configuration_changes` of the document
-        self._heard: set[str] | None = None  # resources that applied entries were about since `note`; None: nothing was heard
+        self._heard: set[str] | None = (
+            None  # resources that applied entries were about since `note`; None: nothing was heard
+        )
 
     def applied(self, entry: entries.Entry) -> None:
         """What can be different at the next `note`."""

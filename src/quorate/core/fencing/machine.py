@@ -67,9 +67,17 @@ class Fencer(ManagerPart):
     for an operator's request on any node. The keys of its agents' runs begin with "fence:"; it passes over the ends of other agents."""
 
     EVENTS = (
-        ev.Started, ev.WallClock, ev.Situation, ev.Applied, ev.Committed, ev.EntryLost, ev.AgentExited, ev.MetadataLoaded,
-        group.LinkChanged, group.Diagnosis,
-    )  # fmt: skip
+        ev.Started,
+        ev.WallClock,
+        ev.Situation,
+        ev.Applied,
+        ev.Committed,
+        ev.EntryLost,
+        ev.AgentExited,
+        ev.MetadataLoaded,
+        group.LinkChanged,
+        group.Diagnosis,
+    )
     TIMERS = ("fencing-",)
 
     def __init__(self, node: str, *, token_ms: int = 1_000) -> None:
@@ -85,9 +93,13 @@ class Fencer(ManagerPart):
         self._number = 0
         self._wants: dict[Need, DueRequest] = {}
         self._sent: dict[str, DueRequest] = {}  # request id -> want, given to the log and not yet applied
-        self._asked: dict[str, DueRequest] = {}  # what operators asked for, by the request that serves it, until answered
+        self._asked: dict[
+            str, DueRequest
+        ] = {}  # what operators asked for, by the request that serves it, until answered
         self._absent: tuple[str, ...] = ()  # as the last synchronised situation told
-        self._failures: dict[tuple[str, str, bool], tuple[int, int]] = {}  # target, boot id, is `on` -> failures, ns of the last
+        self._failures: dict[
+            tuple[str, str, bool], tuple[int, int]
+        ] = {}  # target, boot id, is `on` -> failures, ns of the last
         self._open_since: dict[str, int] = {}
         self._late = LateOrders(token_ms)
         self._given_up: set[str] = set()  # requests whose unknown outcome this node has put into the log
@@ -99,8 +111,6 @@ class Fencer(ManagerPart):
         self._configuration_at = -1
         self._agents: frozenset[str] = frozenset()  # of the devices, as of then
         self._effects: list[fx.Effect] = []
-
-    # ---- what others ask --------------------------------------------------------------------------------------------
 
     def running(self) -> tuple[str, ...]:
         """Ids of the requests that this node has taken on and not yet answered in the log."""
@@ -164,8 +174,6 @@ class Fencer(ManagerPart):
         """Whether a failed result is the last word for the operator who asked: all but one that was never begun."""
         return result.id not in self._asked or not result.void
 
-    # ---- the one entry ----------------------------------------------------------------------------------------------
-
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> list[fx.Effect]:
         now, state = moment.now, moment.state
         match event:
@@ -214,7 +222,9 @@ class Fencer(ManagerPart):
         if not situation.synced:
             return
         boot_ids = dict(situation.boot_ids)
-        returned = {*self._absent} & {*situation.online}  # if it is lost again, its fencing begins anew, without a pause
+        returned = {*self._absent} & {
+            *situation.online
+        }  # if it is lost again, its fencing begins anew, without a pause
         self._absent = situation.absent
         for owed in [key for key in self._failures if key[0] in returned or boot_ids.get(key[0], key[1]) != key[1]]:
             del self._failures[owed]
@@ -275,7 +285,12 @@ class Fencer(ManagerPart):
     def _result(self, result: entries.FenceResult, now: int, state: ReplicatedState) -> None:
         self._effects += self._execution.settled(result, now)
         began = self._open_since.pop(result.id, now)
-        if result.confirmed and not result.by_hand and result.action != "on" and result.boot_id != state.boot_ids.get(result.target, ""):
+        if (
+            result.confirmed
+            and not result.by_hand
+            and result.action != "on"
+            and result.boot_id != state.boot_ids.get(result.target, "")
+        ):
             self._late.ended(result.target, began, now)
         self._given_up.discard(result.id)
         asked = self._asked.pop(result.id, None)
@@ -291,7 +306,9 @@ class Fencer(ManagerPart):
         if result.void:
             severity, code = "notice", "fencing-void"
         fence = state.fences.get(result.id)
-        took_s = max(0, result.at - fence.request.at - max(0, fence.request.delay_ms) // 1000) if fence is not None else 0
+        took_s = (
+            max(0, result.at - fence.request.at - max(0, fence.request.delay_ms) // 1000) if fence is not None else 0
+        )
         self._report(
             severity,
             code,
@@ -356,8 +373,6 @@ class Fencer(ManagerPart):
                 self._effects.append(fx.Log(entry=word))
             else:
                 self._effects.append(fx.SetTimer(name=WORD_TIMER, at=now + LOST_RETRY_NS))
-
-    # ---- asking for a fencing ---------------------------------------------------------------------------------------
 
     def want(
         self, target: str, action: str, *, cause: Said, delay_ms: int, timeout_ms: int, now: int, state: ReplicatedState
@@ -483,7 +498,11 @@ class Fencer(ManagerPart):
         levels = self._levels(want.target, state, want.action)
         owed = (want.target, want.boot_id, want.action == "on")
         attempt = self._failures.get(owed, (0, 0))[0] + 1
-        sent = {each.target for each in self._sent.values() if each.action != "on" and each.boot_id == state.boot_ids.get(each.target, "")}
+        sent = {
+            each.target
+            for each in self._sent.values()
+            if each.action != "on" and each.boot_id == state.boot_ids.get(each.target, "")
+        }
         going = sent | state.being_fenced
         spared = [name for name in situation.online if name not in going]
 
@@ -509,14 +528,18 @@ class Fencer(ManagerPart):
         want = self._with_head_start(want, attempt, now, state, situation)
         self._put(want, executor, levels, attempt, now)
 
-    def _with_head_start(self, want: DueRequest, attempt: int, now: int, state: ReplicatedState, situation: ev.Situation) -> DueRequest:
+    def _with_head_start(
+        self, want: DueRequest, attempt: int, now: int, state: ReplicatedState, situation: ev.Situation
+    ) -> DueRequest:
         """Where the other side may be about to fence us, the one that should not win waits. This alone decides then: a graph gives
         `priority-fencing-delay` by another sum, so both might wait, and both shoot."""
         if want.by_operator or want.action == "on" or want.target in remote_names(state.cib):  # those shoot at nobody
             return want
         faulty, options = self._links.faulty(now, state), self._options(state)
         devices = read_devices(state.cib)
-        position = race.position(state, situation, want.target, devices, faulty, options, self.token_ms, self.last_owners)
+        position = race.position(
+            state, situation, want.target, devices, faulty, options, self.token_ms, self.last_owners
+        )
         if position is None:
             self._execution.turns.pop(want.target, None)
             return want
@@ -525,7 +548,9 @@ class Fencer(ManagerPart):
             delay_ms = turns.retry_delay_ms(now, is_faulty=position.is_faulty)
         else:
             self._execution.turns[want.target] = position.turns(want.boot_id, now, is_first_attempt=attempt == 1)
-            delay_ms = position.first_delay_ms + (2 * position.delay_ms if attempt > 1 else 0)  # another node has had the first turn
+            delay_ms = position.first_delay_ms + (
+                2 * position.delay_ms if attempt > 1 else 0
+            )  # another node has had the first turn
         if delay_ms == want.delay_ms:
             return want
         if delay_ms:
@@ -535,8 +560,14 @@ class Fencer(ManagerPart):
     def _put(self, want: DueRequest, executor: str, levels: Sequence[FenceLevel], attempt: int, now: int) -> None:
         del self._wants[want.need]
         self._number += 1
-        turns = self._execution.turns_against(want.target, want.boot_id) if want.action != "on" and not want.by_operator else None
-        turns_ms = 2 * turns.delay_ns // MILLISECOND * len(levels[1:]) if turns else 0  # each further level may wait for a turn
+        turns = (
+            self._execution.turns_against(want.target, want.boot_id)
+            if want.action != "on" and not want.by_operator
+            else None
+        )
+        turns_ms = (
+            2 * turns.delay_ns // MILLISECOND * len(levels[1:]) if turns else 0
+        )  # each further level may wait for a turn
         request = entries.FenceRequest(
             id=want.id or self._new_id(),
             target=want.target,
@@ -546,7 +577,8 @@ class Fencer(ManagerPart):
             client=want.client,
             executor=executor,
             devices=tuple(dict.fromkeys(device.id for level in levels for device in level.devices)),
-            timeout_ms=total_timeout_ms(levels, want.action, want.target, want.id, want.timeout_ms, self._facts) + turns_ms,
+            timeout_ms=total_timeout_ms(levels, want.action, want.target, want.id, want.timeout_ms, self._facts)
+            + turns_ms,
             delay_ms=want.delay_ms,
             cause=in_words(want.cause),
             at=self._wall.seconds(now),
@@ -594,8 +626,6 @@ class Fencer(ManagerPart):
                 continue  # forgotten with the state of another partition: what was done is not known, so not done twice
             if fence.result.void and state.boot_ids.get(want.target, "") == want.boot_id:
                 self._keep(msgspec.structs.replace(want, id=""), now)
-
-    # ---- the DC's guard over open requests --------------------------------------------------------------------------
 
     def _guard(self, now: int, state: ReplicatedState) -> None:
         """A request whose executor is gone, or that never came to its end, has an unknown outcome: it must not be
@@ -646,8 +676,6 @@ class Fencer(ManagerPart):
             at=self._wall.seconds(now),
             said=entries.coded(reason),
         )
-
-    # ---- what agents can do -----------------------------------------------------------------------------------------
 
     def _learn_agents(self, state: ReplicatedState) -> None:
         """Metadata of the devices' agents, once for each configuration, long before it is needed."""

@@ -157,7 +157,12 @@ def delay_ms(device: Device, target: str, request: str) -> int:
 
 
 def total_timeout_ms(
-    levels: Sequence[FenceLevel], action: str, target: str, request: str, timeout_ms: int, facts: Mapping[str, AgentFacts]
+    levels: Sequence[FenceLevel],
+    action: str,
+    target: str,
+    request: str,
+    timeout_ms: int,
+    facts: Mapping[str, AgentFacts],
 ) -> int:
     """How long all levels may take one after another, with what it takes to ask devices whom they know."""
     total = 0
@@ -204,14 +209,18 @@ def choose_executor(
     return able[(attempt - 1) % len(able)]
 
 
-# ---- why a fencing has failed, in words ------------------------------------------------------------------------------
-
 REASON_CHARS_MAX = 300
 REASONS_MAX = 10  # of as many levels it is said why they have failed
 
 
 def together(reasons: Sequence[Said]) -> Said:
-    return reasons[0] if len(reasons) == 1 else say("reasons.several", reasons=tuple(reasons[:REASONS_MAX])) if reasons else ""
+    return (
+        reasons[0]
+        if len(reasons) == 1
+        else say("reasons.several", reasons=tuple(reasons[:REASONS_MAX]))
+        if reasons
+        else ""
+    )
 
 
 def bounded(said: Said) -> Said:

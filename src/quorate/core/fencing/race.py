@@ -35,7 +35,6 @@ from quorate.model.values import whole
 from .last_owners import LastOwners, Load, load
 from .turns import Turns
 
-# ---- this node's own links -------------------------------------------------------------------------------------------
 # What a node knows of its own links, and lets the others know while a path is left.
 # A node whose card has no carrier may be the one that is cut off. Of two that may fence each other it waits longer. Where it has
 # told that in time, the other one need not wait at all: as a rule somebody pulls one cable after the other.
@@ -92,10 +91,14 @@ class OwnLinks:
         self._number += 1
         request = f"{TOLD.lstrip('#')}:{self._node}:{situation.incarnation}:{self._number}"
         value = " ".join(sorted(self._faults)) or None
-        return [fx.Log(entry=entries.AttributeUpdate(request=request, node=self._node, name=TOLD, value=value, private=True)), timer]
+        return [
+            fx.Log(
+                entry=entries.AttributeUpdate(request=request, node=self._node, name=TOLD, value=value, private=True)
+            ),
+            timer,
+        ]
 
 
-# ---- the length of a head start --------------------------------------------------------------------------------------
 # How long a head start must be: so long that the winner's shot has worked before the other one is begun.
 # Both count from their own notice of the loss. So it covers what the two may differ by in noticing, and what a device needs to switch
 # off. That is taken from the fencings that the log still knows, by the kind of device; as long as nobody has seen one work, a management
@@ -105,14 +108,23 @@ class OwnLinks:
 
 NOTICE_TOKENS = 2  # after a one-way cut one side notices so much later
 UNMEASURED_MS = 5_000  # what a management controller needs at most, as a rule, once it has been reached
-RETRY_TOKENS = 0.9  # the part of those that a retry may use up: the notices were never seen to differ by more than 1.1 tokens
-UNMEASURED_RETRIES_MS = 3_000  # room for retries with a device that was never seen to work, and may be slow to refuse too
-MEASURED_SHARE, MEASURED_MORE_MS = 1.5, 500  # the next time may take longer than the longest so far, by the greater of both
+RETRY_TOKENS = (
+    0.9  # the part of those that a retry may use up: the notices were never seen to differ by more than 1.1 tokens
+)
+UNMEASURED_RETRIES_MS = (
+    3_000  # room for retries with a device that was never seen to work, and may be slow to refuse too
+)
+MEASURED_SHARE, MEASURED_MORE_MS = (
+    1.5,
+    500,
+)  # the next time may take longer than the longest so far, by the greater of both
 
 
 def lead_ms(state: ReplicatedState, devices: Sequence[Device], token_ms: int) -> int:
     """The time by which the node that should live must be first, to be surely first."""
-    return NOTICE_TOKENS * token_ms + max((shot_ms(state, device, devices) for device in devices), default=UNMEASURED_MS)
+    return NOTICE_TOKENS * token_ms + max(
+        (shot_ms(state, device, devices) for device in devices), default=UNMEASURED_MS
+    )
 
 
 def is_measured(state: ReplicatedState, devices: Iterable[Device]) -> bool:
@@ -137,7 +149,14 @@ def measured(state: ReplicatedState, devices: Iterable[Device]) -> dict[str, int
     found: dict[str, int] = {}
     for fence in state.fences.values():
         request, result = fence.request, fence.result
-        if result is None or not result.confirmed or is_refuted(result) or result.by_hand or result.void or result.action == "on":
+        if (
+            result is None
+            or not result.confirmed
+            or is_refuted(result)
+            or result.by_hand
+            or result.void
+            or result.action == "on"
+        ):
             continue
         took_s = result.at - request.at - max(0, request.delay_ms) // 1000
         agent = agents.get(result.device)
@@ -156,12 +175,13 @@ def _login_ms(cib: Cib, device: str) -> int:
         if resource.get("id") == device:
             for operation in resource.iterchildren("lrm_rsc_op"):
                 text = operation.get("exec-time", "")
-                if operation.get("operation") in ("start", "monitor") and operation.get("rc-code") == "0" and text.isdecimal():
+                if (
+                    operation.get("operation") in ("start", "monitor")
+                    and operation.get("rc-code") == "0"
+                    and text.isdecimal()
+                ):
                     longest = max(longest, min(whole(text), INTERVAL_MS_MAX))
     return longest
-
-
-# ---- who waits, and how long -----------------------------------------------------------------------------------------
 
 
 ILL = 2  # head starts more, for a side that knows itself to be ill: it should win only if nobody else is there
@@ -189,7 +209,9 @@ class Position(msgspec.Struct, frozen=True, kw_only=True):
 
     def turns(self, boot_id: str, now: int, *, is_first_attempt: bool) -> Turns:
         """Return the turns of a race that begins now. If another node made the first attempt, nothing is known of the other's wait."""
-        clear_ms = (ILL - (not self.is_favoured)) * self.delay_ms + self.open_ms  # until one delay before the target's first attempt
+        clear_ms = (
+            ILL - (not self.is_favoured)
+        ) * self.delay_ms + self.open_ms  # until one delay before the target's first attempt
         is_clear = is_first_attempt and self.is_target_faulty and not self.is_faulty
         return Turns(
             boot_id=boot_id,
@@ -231,15 +253,23 @@ def position(
     spare_ms = max(0, head_start - lead_ms(state, devices, token_ms)) if is_favoured else 0
     return Position(
         delay_ms=head_start,
-        open_ms=spare_ms + min(round(RETRY_TOKENS * token_ms), head_start // 3),  # a delay that was set by hand may be very short
+        open_ms=spare_ms
+        + min(round(RETRY_TOKENS * token_ms), head_start // 3),  # a delay that was set by hand may be very short
         is_favoured=is_favoured,
-        is_faulty=bool(faulty_links) or node_id(state, target) not in last_owners.met or any(is_ill(state.cib, node) for node in here),
+        is_faulty=bool(faulty_links)
+        or node_id(state, target) not in last_owners.met
+        or any(is_ill(state.cib, node) for node in here),
         is_target_faulty=len(here) == len(there) == 1 and has_told(state.cib, target),
     )
 
 
 def head_start_ms(
-    state: ReplicatedState, options: ClusterOptions, devices: Sequence[Device], token_ms: int, *, has_earlier_release: bool = False
+    state: ReplicatedState,
+    options: ClusterOptions,
+    devices: Sequence[Device],
+    token_ms: int,
+    *,
+    has_earlier_release: bool = False,
 ) -> int:
     """The time that the side that should not win waits before it fences; 0 where the configuration says that it does not wait, or sets the
     delay in another way. Both sides must come to the same time, so an earlier release on the other side decides it."""
@@ -247,7 +277,9 @@ def head_start_ms(
         return 0
     if options.priority_fencing_delay_ms is not None:
         return options.priority_fencing_delay_ms
-    return lead_ms(state, devices, token_ms) + (0 if has_earlier_release or is_measured(state, devices) else UNMEASURED_RETRIES_MS)
+    return lead_ms(state, devices, token_ms) + (
+        0 if has_earlier_release or is_measured(state, devices) else UNMEASURED_RETRIES_MS
+    )
 
 
 def weight(
@@ -257,7 +289,10 @@ def weight(
     node served when the sides parted. `with_won`: also what it has won in the store, where that is not in `shared` and an arbiter decides:
     members of an earlier release do not count it."""
     names = list(nodes)
-    loads = [shared[name] if shared is not None and name in shared else load(state, name, with_won=with_won) for name in names]
+    loads = [
+        shared[name] if shared is not None and name in shared else load(state, name, with_won=with_won)
+        for name in names
+    ]
     priorities, promoted, count = (sum(each) for each in zip(*loads, strict=True)) if loads else (0, 0, 0)
     ids = [node_id(state, name) for name in names]
     return (priorities, promoted, count, -min(ids, default=1 << 31))
@@ -275,7 +310,6 @@ def node_id(state: ReplicatedState, name: str) -> int:
     return 0 if record is None else record.id
 
 
-# ---- late orders -----------------------------------------------------------------------------------------------------
 # Orders to a power switch that strike a target which has booted since they were given.
 # A virtual machine boots within seconds after a crash, and the interface of its hypervisor may need longer. The healthy node is then
 # switched off, and is lost. Were it fenced for that, the next order would strike its next boot, and so on without an end.
@@ -315,7 +349,9 @@ class LateOrders:
 def _late(target: str, boot_id: str, state: ReplicatedState) -> list[entries.FenceRequest]:
     """Orders for a former boot of the target that are still being carried out."""
     requests = (fence.request for fence in state.fences.values() if fence.is_open)
-    return [each for each in requests if each.target == target and each.action != "on" and each.boot_id not in ("", boot_id)]
+    return [
+        each for each in requests if each.target == target and each.action != "on" and each.boot_id not in ("", boot_id)
+    ]
 
 
 def struck_by(target: str, boot_id: str, state: ReplicatedState, begun: Mapping[str, int], now: int) -> int:
@@ -325,7 +361,9 @@ def struck_by(target: str, boot_id: str, state: ReplicatedState, begun: Mapping[
     devices = read_devices(state.cib) if requests else ()
     latest = 0
     for request in requests:
-        needed_ms = max((shot_ms(state, device, devices) for device in devices if device.id in request.devices), default=0)
+        needed_ms = max(
+            (shot_ms(state, device, devices) for device in devices if device.id in request.devices), default=0
+        )
         latest = max(latest, waits.late_order_until(begun.get(request.id, now), needed_ms, request.delay_ms))
     return latest if now < latest else 0
 

@@ -85,11 +85,15 @@ def ways(options: ClusterOptions, situation: ev.Situation | None, presence: Pres
     """What may be counted on for this target now."""
     if situation is None:
         return NO_WAYS
-    if presence is Presence.HOLDING:  # it left, its watchdog was disarmed, and its services run on: its silence says nothing
+    if (
+        presence is Presence.HOLDING
+    ):  # it left, its watchdog was disarmed, and its services run on: its silence says nothing
         return Ways(listens=False)
     lapse_ms = 0 if is_present(presence) else dict(situation.lapses).get(target, 0)
     lapse_at = dict(situation.lapsed_at).get(target, 0) if lapse_ms else 0
-    is_counted = options.watchdog_wait_ms > 0 and target in situation.watchdogs and (is_present(presence) or lapse_ms > 0)
+    is_counted = (
+        options.watchdog_wait_ms > 0 and target in situation.watchdogs and (is_present(presence) or lapse_ms > 0)
+    )
     watchdog_ms = max(options.watchdog_wait_ms, lapse_ms) if is_counted else 0
     watchdog_at = lapse_at + (watchdog_ms - lapse_ms) * MILLISECOND if lapse_ms else 0
     return Ways(watchdog_ms=watchdog_ms, lapse_ms=lapse_ms, watchdog_at=watchdog_at, lapse_at=lapse_at)

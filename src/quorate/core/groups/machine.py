@@ -116,8 +116,6 @@ class GroupLayer:
         effects, self._effects = self._effects, []
         return effects
 
-    # ---- the manager --------------------------------------------------------------------------------------------
-
     def _from_manager(self, request: group.EngineRequest) -> None:
         if isinstance(request, group.Submit):
             if request.token < 0:  # those are the layer's own
@@ -129,8 +127,6 @@ class GroupLayer:
         self._effects.append(ToEngine(request))
         if isinstance(request, group.Leave):
             self._out("the manager of this node has left the cluster")
-
-    # ---- the engine ---------------------------------------------------------------------------------------------
 
     def _from_engine(self, event: group.EngineEvent) -> None:
         match event:
@@ -228,8 +224,6 @@ class GroupLayer:
                     told = applications.GroupMessage(sender=self._names[sender], payload=what.payload, token=token)
                     self._effects.append(ToClient(client.number, told))
 
-    # ---- the groups' views --------------------------------------------------------------------------------------
-
     def _tell_views(self) -> None:
         for name in sorted(self._by_name):
             self._tell_view(name)
@@ -258,8 +252,6 @@ class GroupLayer:
             together=tuple(sorted(self._names[node] for node in same)),
         )
         self._effects.append(ToClient(client.number, told))
-
-    # ---- programs -----------------------------------------------------------------------------------------------
 
     def _asked(self, event: ClientAsked) -> None:
         client = self._clients.get(event.client)
@@ -311,8 +303,6 @@ class GroupLayer:
             if client.told is not None:
                 self._forget(client.number)
                 self._effects.append(EndClient(client.number, cause))
-
-    # ---- submissions --------------------------------------------------------------------------------------------
 
     def _reconcile(self) -> None:
         """Say what has changed here since it was told last, one after the other."""

@@ -30,7 +30,6 @@ from quorate.model.ids import MILLISECOND
 from .cluster import KnownCluster
 from .engine_restarts import EngineRestarts
 
-# ---- last man standing -----------------------------------------------------------------------------------------------
 # Last man standing: who votes follows who is here.
 # Decided here: when the DC of a side with quorum puts the next step of the electorate into the log. What that step is says
 # `core/quorum/last_man`.
@@ -72,11 +71,10 @@ class LastManStanding:
             told: list[Output] = [fx.Report(severity="notice", code="electorate-changes", fields=fields)]
         else:
             told = []
-        entry = change_of_voters(step, node=cluster.node, incarnation=situation.incarnation, at=cluster.wall, client=CLIENT)
+        entry = change_of_voters(
+            step, node=cluster.node, incarnation=situation.incarnation, at=cluster.wall, client=CLIENT
+        )
         return [*told, fx.Log(entry=entry), fx.SetTimer(name=VOTERS_TIMER, at=now + VOTERS_RETRY_NS)]
-
-
-# ---- the inputs of the arbitration -----------------------------------------------------------------------------------
 
 
 RETURN_TIMER = "arbitration-return"
@@ -87,9 +85,15 @@ class ArbitrationInputs(ManagerPart):
     """The manager's side of `core/arbitration`."""
 
     EVENTS = (
-        ev.Applied, ev.EntryLost, ev.ArbiterAnswered, ev.SituationChanged, ev.HeartbeatRefused, group.LinkChanged, group.ViewChanged,
+        ev.Applied,
+        ev.EntryLost,
+        ev.ArbiterAnswered,
+        ev.SituationChanged,
+        ev.HeartbeatRefused,
+        group.LinkChanged,
+        group.ViewChanged,
         group.EngineGone,
-    )  # fmt: skip
+    )
     TIMERS = ("arbitration-",)
 
     def __init__(self, cluster: KnownCluster, executor: Executor, last_owners: LastOwners) -> None:
@@ -142,8 +146,6 @@ class ArbitrationInputs(ManagerPart):
     @property
     def version(self) -> int:
         return self.arbitration.version + self.engine_restarts.version
-
-    # ---- inputs -----------------------------------------------------------------------------------------------------
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
         now = moment.now
@@ -216,16 +218,28 @@ class ArbitrationInputs(ManagerPart):
     def _look_for_returning(self, now: int) -> list[Output]:
         cluster = self._cluster
         lost = (name for name, presence in cluster.state.presences.items() if presence is Presence.LOST)
-        stops_ms = 0 if cluster.options.stonith_enabled else max((all_stops_ms(cluster.state.cib, name) for name in lost), default=0)
+        stops_ms = (
+            0
+            if cluster.options.stonith_enabled
+            else max((all_stops_ms(cluster.state.cib, name) for name in lost), default=0)
+        )
         patience_ms = waits.engine_grace_ms(cluster.configuration.grace_ms, stops_ms)
         until = self.engine_restarts.look(cluster.state.presences, patience_ms * MILLISECOND, now)
         self._awaited &= set(self.engine_restarts.names)
         known = self._awaited | cluster.state.being_fenced  # one that is being fenced boots, as a rule
         news = [name for name in self.engine_restarts.names if name not in known]
         self._awaited |= set(news)
-        unfenced = {} if cluster.options.stonith_enabled else {"option": f"{option_name(cluster.state.cib, 'stonith-enabled')}=false"}
+        unfenced = (
+            {}
+            if cluster.options.stonith_enabled
+            else {"option": f"{option_name(cluster.state.cib, 'stonith-enabled')}=false"}
+        )
         told: list[Output] = [
-            fx.Report(severity="warning", code="engine-awaited", fields={"node": name, "grace_ms": str(patience_ms), **unfenced})
+            fx.Report(
+                severity="warning",
+                code="engine-awaited",
+                fields={"node": name, "grace_ms": str(patience_ms), **unfenced},
+            )
             for name in news
         ]
         return told if until is None else [*told, fx.SetTimer(name=RETURN_TIMER, at=until)]
@@ -237,12 +251,19 @@ class ArbitrationInputs(ManagerPart):
         assert replica is not None
         presences = cluster.state.presences
         synced = replica.is_synced and replica.dc is not None and replica.view is not None
-        if synced and not self.arbitration.facts.synced and replica.plan is not None and replica.plan.source != cluster.node:
+        if (
+            synced
+            and not self.arbitration.facts.synced
+            and replica.plan is not None
+            and replica.plan.source != cluster.node
+        ):
             self.arbitration.adopt_continuity(replica.hellos[replica.plan.source].continuity_ms)
         counted = {name for name in electorate.names if presences.get(name) in _COUNTED}
         others = [name for name in electorate.names if name not in counted]
         parted = self._last_owners.parted
-        others = [name for name in others if cluster.state.record(name).id in parted] or others  # who was away before is on neither side
+        others = [
+            name for name in others if cluster.state.record(name).id in parted
+        ] or others  # who was away before is on neither side
         lost = (
             sorted(n for n in electorate.names if blocks_takeover(presences.get(n, Presence.UNSEEN))) if synced else []
         )
@@ -257,7 +278,9 @@ class ArbitrationInputs(ManagerPart):
             leads=not lost
             or weight(cluster.state, sorted(counted), with_won=True) > weight(cluster.state, others, with_won=True),
             joining=tuple(sorted(replica.hellos.keys() - counted)),
-            settled=tuple(name for name in electorate.votes if settled_by(presences.get(name, Presence.UNSEEN)) is not None),
+            settled=tuple(
+                name for name in electorate.votes if settled_by(presences.get(name, Presence.UNSEEN)) is not None
+            ),
             holding=tuple(name for name in electorate.votes if presences.get(name) is Presence.HOLDING),
         )
         return [*awaited, *self.arbitration.consider(facts, now)]
@@ -266,8 +289,6 @@ class ArbitrationInputs(ManagerPart):
         record = self._cluster.state.record(name)
         return LostNode(name=name, boot_id=record.boot_id, word=record.word, loss=record.losses)
 
-    # ---- what the situation is told ----------------------------------------------------------------------------------
-
     def standing(self, now: int) -> Standing:
         return self.arbitration.standing(now)
 
@@ -275,14 +296,14 @@ class ArbitrationInputs(ManagerPart):
         """Lost nodes against which nothing is done yet."""
         return waits.postponed(self.arbitration.postponed(now), self.engine_restarts.names)
 
-    # ---- a right that is gone ----------------------------------------------------------------------------------------
-
     def _situation_changed(self, before: ev.Situation, situation: ev.Situation, now: int) -> list[Output]:
         rights = situation.rights
         self.arbitration.noted(now, quorate=situation.synced and rights.quorate)
         out = self._last_man_standing.move(now)
         had_right, self._may_keep = self._may_keep, rights.keep or self._is_demoted(situation, now)
-        if self._may_keep or not (had_right and before.synced and situation.synced and self._cluster.configuration.self_fences):
+        if self._may_keep or not (
+            had_right and before.synced and situation.synced and self._cluster.configuration.self_fences
+        ):
             return out
         if objection := self.arbitration.ends_itself(self.standing(now)):
             return [fx.StopNode(how="reboot", cause=f"an arbiter objects to this node ({objection})")]

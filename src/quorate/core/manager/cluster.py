@@ -45,7 +45,9 @@ class KnownCluster:
         self.wall = 0
         self.local = LocalTime(0, UTC)
         self.promises = PromiseTable()
-        self.still_bound: tuple[str, ...] = ()  # members that should promise nothing by the options, and are not released yet
+        self.still_bound: tuple[
+            str, ...
+        ] = ()  # members that should promise nothing by the options, and are not released yet
         self.still_bound_since = 0  # the place in the view's log from which that is so
         self.feeder_report: FeederReport | None = None
         self.optional_parts = OptionalParts()
@@ -99,9 +101,6 @@ def before_any_view(node: str, *, incarnation: int) -> ev.Situation:
         boot_ids=(),
         incarnation=incarnation,
     )
-
-
-# ---- the outputs of one event ----------------------------------------------------------------------------------------
 
 
 class Outputs:

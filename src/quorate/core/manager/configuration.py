@@ -30,7 +30,9 @@ class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
     stall_ms: int = 10_000
     watchdog_ms: int = 0
     arbiters: tuple[Arbiter, ...] = ()
-    leaving_arbiters: frozenset[str] = frozenset()  # while a change of the settings is not over: they count for the former only
+    leaving_arbiters: frozenset[str] = (
+        frozenset()
+    )  # while a change of the settings is not over: they count for the former only
     coming_arbiters: tuple[Arbiter, ...] = ()  # and these, which are asked beside `arbiters`, for the next only
     tie_breakers: tuple[str, ...] = ()
     last_man_standing_ms: int = -1  # -1: nobody leaves the electorate
@@ -104,9 +106,14 @@ class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
 
     def timing(self, *, shares_quorum: bool) -> Timing:
         return Timing(
-            token_ms=self.token_ms, watchdog_ms=self.watchdog_ms, arbiters=(*self.arbiters, *self.coming_arbiters), stall_ms=self.stall_ms,
-            grace_ms=self.grace_ms, engine=self.engine, shares_quorum=shares_quorum,
-        )  # fmt: skip
+            token_ms=self.token_ms,
+            watchdog_ms=self.watchdog_ms,
+            arbiters=(*self.arbiters, *self.coming_arbiters),
+            stall_ms=self.stall_ms,
+            grace_ms=self.grace_ms,
+            engine=self.engine,
+            shares_quorum=shares_quorum,
+        )
 
     def name_of(self, node_id: int) -> str:
         return next((name for name, known, _ in self.nodes if known == node_id), str(node_id))

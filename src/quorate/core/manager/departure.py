@@ -29,7 +29,9 @@ from .restart_facts import RestartFacts
 
 DEPARTURE_TIMER = "node-departure"
 RECORDING_TIMER = "node-departure-recording"
-RECORDING_NS = 3_000 * MILLISECOND  # so long at most a node stays to record the longer promises of those that lose quorum by its departure
+RECORDING_NS = (
+    3_000 * MILLISECOND
+)  # so long at most a node stays to record the longer promises of those that lose quorum by its departure
 
 
 class Departure(ManagerPart):
@@ -39,9 +41,16 @@ class Departure(ManagerPart):
     TIMERS = (DEPARTURE_TIMER, RECORDING_TIMER)
 
     def __init__(
-        self, cluster: KnownCluster, out: Outputs, *, attributes: Attributes, executor: Executor, arbitration_inputs: ArbitrationInputs,
-        restart_facts: RestartFacts, own_promise: OwnPromise,
-    ) -> None:  # fmt: skip
+        self,
+        cluster: KnownCluster,
+        out: Outputs,
+        *,
+        attributes: Attributes,
+        executor: Executor,
+        arbitration_inputs: ArbitrationInputs,
+        restart_facts: RestartFacts,
+        own_promise: OwnPromise,
+    ) -> None:
         self._cluster = cluster
         self._out = out
         self._attributes = attributes
@@ -90,7 +99,9 @@ class Departure(ManagerPart):
     def _ask_to_go(self, now: int) -> None:
         self._awaits_release = self._request_release(now)
         if not self._awaits_release:
-            request = entries.ShutdownAsked(node=self._cluster.node, at=self._cluster.wall, signal=self._signal or msgspec.UNSET)
+            request = entries.ShutdownAsked(
+                node=self._cluster.node, at=self._cluster.wall, signal=self._signal or msgspec.UNSET
+            )
             self._out.pass_on([fx.Log(entry=request)])
 
     def _request_release(self, now: int) -> bool:
@@ -102,9 +113,11 @@ class Departure(ManagerPart):
     def spared(self) -> tuple[str, ...]:
         """What runs here and is in maintenance or unmanaged: nobody stops that."""
         running = self._executor.services()
-        return left_alone(self._cluster.state.cib.root, self._cluster.local, self._cluster.node, running) if running else ()
-
-    # ---- without a DC -----------------------------------------------------------------------------------------------
+        return (
+            left_alone(self._cluster.state.cib.root, self._cluster.local, self._cluster.node, running)
+            if running
+            else ()
+        )
 
     def _is_without_a_dc(self) -> bool:
         """Nobody may let this node go: the files differ, or its state is another cluster's."""
@@ -123,8 +136,6 @@ class Departure(ManagerPart):
         left = fx.StopNode(how="left", cause="asked to stop; nobody can let this node go", is_emptied=not spared)
         stays = fx.StopNode(how="exit", cause="asked to stop; not all could be stopped")
         self._out.pass_on(self._executor.stop_all(now, then=(forgets, left), otherwise=(stays,), spared=spared))
-
-    # ---- by the DC --------------------------------------------------------------------------------------------------
 
     def _be_patient(self, now: int) -> None:
         """The end of it all, should the cluster not let this node go; counted from when it was asked to first."""
@@ -153,7 +164,9 @@ class Departure(ManagerPart):
             self._out.pass_on([fx.Log(entry=entry)])
 
     def _go_when_recorded(self, now: int) -> None:
-        if self._goes_by is not None and (now >= self._goes_by or not (self._own_promise.awaits_others(now) or self._awaits_lineage(now))):
+        if self._goes_by is not None and (
+            now >= self._goes_by or not (self._own_promise.awaits_others(now) or self._awaits_lineage(now))
+        ):
             self._goes_by, self.has_gone = None, True
             self._go(now)
 
@@ -162,16 +175,24 @@ class Departure(ManagerPart):
 
     def _is_still_bound(self, now: int) -> bool:
         """Return whether the promise binds a node that is let go. An assumed one does not if a majority knew of the request to leave."""
-        return (self._cluster.promises.is_stated or self._own_promise.leaves_serving) and self._own_promise.is_bound(now)
+        return (self._cluster.promises.is_stated or self._own_promise.leaves_serving) and self._own_promise.is_bound(
+            now
+        )
 
     def _go(self, now: int) -> None:
         is_bound = self._is_still_bound(now)
         self._out.do(*self._arbitration_inputs.leave(now, is_serving=bool(self._executor.services())))
         self._out.do(self._restart_facts.of_the_end(is_expected=True), fx.ToEngine(request=group.Leave()))
-        running = " ".join(self._executor.services())  # left alone, and remembered by the others: no watchdog is to end it
+        running = " ".join(
+            self._executor.services()
+        )  # left alone, and remembered by the others: no watchdog is to end it
         is_known = self._cluster.electorate.has_majority(tuple(self._cluster.log.hellos))
         if running and is_bound and not is_known:
-            self._out.do(fx.StopNode(how="reboot", cause=f"this node leaves while {running} runs, and the others count on its promise"))
+            self._out.do(
+                fx.StopNode(
+                    how="reboot", cause=f"this node leaves while {running} runs, and the others count on its promise"
+                )
+            )
             return
         if running:
             self._out.do(*self._own_promise.withdraw())

@@ -65,7 +65,9 @@ class EngineRestarts:
 
     def changing(self) -> tuple[tuple[str, int], ...]:
         """What `changes` was told, for a manager that is started again meanwhile."""
-        return tuple((name, engine.changes_until) for name, engine in sorted(self._engines.items()) if engine.changes_until)
+        return tuple(
+            (name, engine.changes_until) for name, engine in sorted(self._engines.items()) if engine.changes_until
+        )
 
     def look(self, presences: Mapping[str, Presence], patience_ns: int, now: int) -> int | None:
         """Bring `names` up to date; when to look again, None while nobody is spared."""
@@ -102,11 +104,16 @@ class EngineRestarts:
         """The time until which a node is spared, if signs come all the while."""
         if engine.lost_at is None or engine.sign_at is None:
             return engine.spared_by_change_until
-        return max(engine.spared_by_change_until, waits.engine_restart_latest(engine.lost_at, patience_ns, engine.spent_ns))
+        return max(
+            engine.spared_by_change_until, waits.engine_restart_latest(engine.lost_at, patience_ns, engine.spent_ns)
+        )
 
     @staticmethod
     def _end(engine: _Engine, patience_ns: int) -> int:
         """The time until which a node is spared by the signs that have come."""
         if engine.lost_at is None or engine.sign_at is None:
             return engine.spared_by_change_until
-        return max(engine.spared_by_change_until, waits.engine_restart_until(engine.lost_at, patience_ns, engine.spent_ns, engine.sign_at))
+        return max(
+            engine.spared_by_change_until,
+            waits.engine_restart_until(engine.lost_at, patience_ns, engine.spent_ns, engine.sign_at),
+        )

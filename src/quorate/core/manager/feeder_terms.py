@@ -37,7 +37,9 @@ def is_start(effect: fx.Effect) -> bool:
     return isinstance(effect, fx.RunAgent) and effect.operation in GRANTING and needs_quorum(effect.meta)
 
 
-def refusal_event(key: str, terms: FeederTerms, renewals: Renewals, feeder: FeederState | None, now: int) -> ev.AgentExited | None:
+def refusal_event(
+    key: str, terms: FeederTerms, renewals: Renewals, feeder: FeederState | None, now: int
+) -> ev.AgentExited | None:
     """Return what the driver tells the manager in place of running the start with this key, or None if it may run it."""
     reason = start_refusal(terms, renewals, feeder, now)
     return None if reason is None else ev.AgentExited(key=key, rc=RC_REFUSED, said=reason, is_refused=True)
@@ -50,14 +52,21 @@ class FeederLink(ManagerPart):
     TIMERS = (PING_TIMER,)
 
     def __init__(
-        self, cluster: KnownCluster, own_promise: OwnPromise, arbitration: Arbitration, executor: Executor, settings: AgreedSettings
+        self,
+        cluster: KnownCluster,
+        own_promise: OwnPromise,
+        arbitration: Arbitration,
+        executor: Executor,
+        settings: AgreedSettings,
     ) -> None:
         self._cluster = cluster
         self._own_promise = own_promise
         self._arbitration = arbitration
         self._executor = executor
         self._settings = settings
-        self.found_at: int | None = None  # as in `FeederTerms`; None until this run of the cluster software has told the feeder anything
+        self.found_at: int | None = (
+            None  # as in `FeederTerms`; None until this run of the cluster software has told the feeder anything
+        )
         self.had_quorum = False
         self._terms: FeederTerms | None = None
         self._has_services = False
@@ -85,17 +94,25 @@ class FeederLink(ManagerPart):
         """Return the effect that tells the feeder the terms, if they have changed. `effects` are the others of the same event."""
         cluster, former = self._cluster, self._terms
         if (seen := (self._executor.activity_changes, cluster.policy_key())) != self._activity_seen:
-            self._activity_seen, self._has_services = seen, any(covered_services(cluster.state.cib, self._executor.activities()))
+            self._activity_seen, self._has_services = (
+                seen,
+                any(covered_services(cluster.state.cib, self._executor.activities())),
+            )
         self.had_quorum = self.had_quorum or cluster.situation.rights.quorate
         owed, requested = cluster.promises.owed, self._own_promise.requested
         is_serving = self._has_services or (requested.resets_when_idle and self.had_quorum)
-        if self.found_at is None or (former is not None and owed.off_ms and not former.owed.off_ms and not former.requested.off_ms):
+        if self.found_at is None or (
+            former is not None and owed.off_ms and not former.owed.off_ms and not former.requested.off_ms
+        ):
             self.found_at = now
         if former is not None and is_serving and not former.is_serving:
             self.found_at = 0 if any(is_start(effect) for effect in effects) else now
         electorate, view = cluster.electorate, cluster.log.view
         before, after = self._arbitration.grant_times()
-        rules = [self._rule(electorate, after), *([self._rule(electorate.former, before)] if electorate.former is not None else [])]
+        rules = [
+            self._rule(electorate, after),
+            *([self._rule(electorate.former, before)] if electorate.former is not None else []),
+        ]
         self._terms = FeederTerms(
             node_id=cluster.log.identity.node_id,
             owed=owed,
@@ -120,8 +137,6 @@ class FeederLink(ManagerPart):
             blocking=electorate.blocking_votes if self._own_promise.requested.resets_when_idle else 0,
             grants=tuple((asked_at, votes, ids.get(holder, 0)) for asked_at, votes, holder in grants),
         )
-
-    # ---- renewals with Corosync -------------------------------------------------------------------------------------
 
     @property
     def _pings(self) -> bool:

@@ -16,7 +16,14 @@ class LinkFacts(ManagerPart):
     """Keeps what the engine has last said of its links and keys. `links` has the last word on each link, by peer and name; `turns` counts
     how often one has come or gone. `status` and `keys` are None until the engine has told them."""
 
-    EVENTS = (group.LinkChanged, group.Diagnosis, group.EngineStatus, group.KeyState, group.ViewChanged, group.EngineGone)
+    EVENTS = (
+        group.LinkChanged,
+        group.Diagnosis,
+        group.EngineStatus,
+        group.KeyState,
+        group.ViewChanged,
+        group.EngineGone,
+    )
 
     def __init__(self, cluster: KnownCluster, out: Outputs) -> None:
         self._cluster = cluster
@@ -32,7 +39,13 @@ class LinkFacts(ManagerPart):
             case group.LinkChanged(peer=peer, link=link, up=is_up, cause=cause):
                 self.links[(peer, link)] = event
                 self.turns += 1
-                report("info" if is_up else "warning", "link-up" if is_up else "link-down", peer=name_of(peer), link=link, cause=cause)
+                report(
+                    "info" if is_up else "warning",
+                    "link-up" if is_up else "link-down",
+                    peer=name_of(peer),
+                    link=link,
+                    cause=cause,
+                )
             case group.Diagnosis(code=group.MTU_RESTORED) if event.peer is not None:
                 report("notice", event.code, peer=name_of(event.peer), link=event.link or "", **event.fields)
             case group.Diagnosis():

@@ -24,7 +24,9 @@ class LogInput(ManagerPart):
     EVENTS = (group.ViewChanged, group.Delivered, group.SubmissionLost, group.FlowControl, group.EngineGone, ev.Saved)
     TIMERS = ("replication-",)
 
-    def __init__(self, cluster: KnownCluster, *, departure: Departure, executor: Executor, restart_facts: RestartFacts) -> None:
+    def __init__(
+        self, cluster: KnownCluster, *, departure: Departure, executor: Executor, restart_facts: RestartFacts
+    ) -> None:
         self._cluster = cluster
         self._departure = departure
         self._executor = executor
@@ -32,7 +34,13 @@ class LogInput(ManagerPart):
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
         match event:
-            case group.Delivered() | group.ViewChanged() | group.SubmissionLost() | group.FlowControl() | group.EngineGone():
+            case (
+                group.Delivered()
+                | group.ViewChanged()
+                | group.SubmissionLost()
+                | group.FlowControl()
+                | group.EngineGone()
+            ):
                 return self._from_engine(event, moment.now)
             case ev.Saved():
                 return self._cluster.log.handle_saved(event)
@@ -79,7 +87,11 @@ class OwnerNotes(ManagerPart):
     def _note(self) -> None:
         """Only where two sides may both fence."""
         cluster, replica = self._cluster, self._cluster.replica
-        if replica is not None and replica.is_synced and (cluster.electorate.shares_quorum or cluster.options.policy == "ignore"):
+        if (
+            replica is not None
+            and replica.is_synced
+            and (cluster.electorate.shares_quorum or cluster.options.policy == "ignore")
+        ):
             self._last_owners.note(replica.index, cluster.state, with_won=not replica.older_than(entries.WON_KEYS))
             if len(replica.hellos) > 1:
                 self._last_owners.has_earlier_release = bool(replica.older_than(entries.PROMISES))

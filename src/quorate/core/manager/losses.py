@@ -76,7 +76,9 @@ class Losses(ManagerPart):
         if known is None:
             if lost_at is None or not record.losses:
                 return
-            known = Loss(node=name, boot_id=record.boot_id, loss=record.losses, lost_at=wall + (lost_at - now) // SECOND)
+            known = Loss(
+                node=name, boot_id=record.boot_id, loss=record.losses, lost_at=wall + (lost_at - now) // SECOND
+            )
         self._known[key] = msgspec.structs.replace(known, **news)
         while len(self._known) > KEPT_MAX:
             del self._known[next(iter(self._known))]

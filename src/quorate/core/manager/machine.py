@@ -66,8 +66,6 @@ from .upkeep import Members, Safety, rests_on_fencing
 from .waiting_for import WaitingFor
 from .watchdog_waits import WatchdogWaits
 
-# ---- the first CIB ---------------------------------------------------------------------------------------------------
-
 
 def first_cib(configuration: ManagerConfiguration) -> Cib:
     """The first CIB of a cluster, with its nodes and its name. It is equal on all nodes with equal settings."""
@@ -79,7 +77,10 @@ def first_cib(configuration: ManagerConfiguration) -> Cib:
         ("dc-version", f"quorate-{configuration.version}"),
         # Pacemaker's grammar has no room for the name of the embedded engine, which a stack of old had.
         ("cluster-infrastructure", "quorate" if configuration.engine == "heartbeat" else configuration.engine),
-        ("failover-time", AUTO),  # an upgraded, imported or restored configuration lacks it, and keeps its time for a clean stop
+        (
+            "failover-time",
+            AUTO,
+        ),  # an upgraded, imported or restored configuration lacks it, and keeps its time for a clean stop
     ):
         etree.SubElement(options, "nvpair", {"id": f"cib-bootstrap-options-{name}", "name": name, "value": value})
     if rests_on_fencing(configuration, "stop"):
@@ -90,9 +91,6 @@ def first_cib(configuration: ManagerConfiguration) -> Cib:
         etree.SubElement(nodes, "node", {"id": str(node_id), "uname": name})
     cib.touch()
     return cib
-
-
-# ---- the manager -----------------------------------------------------------------------------------------------------
 
 
 INNER_MAX = 100_000  # events drained for one outer event; more is a loop of our own making
@@ -127,7 +125,9 @@ class Manager:
         arbitration, engine_restarts = self.arbitration_inputs.arbitration, self.arbitration_inputs.engine_restarts
         signs = Signs(cluster, arbitration)
         self.promise_records = PromiseRecords(cluster, arbitration, self.executor)
-        self.settings = AgreedSettings(cluster, arbitration, engine_restarts, self.executor, signs, self.promise_records)
+        self.settings = AgreedSettings(
+            cluster, arbitration, engine_restarts, self.executor, signs, self.promise_records
+        )
         self.own_promise = OwnPromise(cluster, self.promise_records, arbitration, self.settings)
         self.feeder_link = FeederLink(cluster, self.own_promise, arbitration, self.executor, self.settings)
         self.watchdog_waits = WatchdogWaits(cluster, self.promise_records, arbitration)
@@ -137,32 +137,60 @@ class Manager:
         self.updating = Updating(cluster, self.controller)
         self.losses = Losses(cluster, arbitration)
         self.restart_facts = RestartFacts(
-            cluster, out, executor=self.executor, arbitration_inputs=self.arbitration_inputs, losses=self.losses,
-            effective_token=self.effective_token, records=self.promise_records, feeder_link=self.feeder_link,
+            cluster,
+            out,
+            executor=self.executor,
+            arbitration_inputs=self.arbitration_inputs,
+            losses=self.losses,
+            effective_token=self.effective_token,
+            records=self.promise_records,
+            feeder_link=self.feeder_link,
             watchdog_waits=self.watchdog_waits,
-        )  # fmt: skip
+        )
         self.departure = Departure(
-            cluster, out, attributes=self.attributes, executor=self.executor, arbitration_inputs=self.arbitration_inputs,
-            restart_facts=self.restart_facts, own_promise=self.own_promise,
-        )  # fmt: skip
+            cluster,
+            out,
+            attributes=self.attributes,
+            executor=self.executor,
+            arbitration_inputs=self.arbitration_inputs,
+            restart_facts=self.restart_facts,
+            own_promise=self.own_promise,
+        )
         page = StatusPage(
-            cluster, arbitration=arbitration, controller=self.controller, executor=self.executor, losses=self.losses,
-            safety=self.safety, settings=self.settings, signs=signs, waiting_for=self.waiting_for, updating=self.updating,
+            cluster,
+            arbitration=arbitration,
+            controller=self.controller,
+            executor=self.executor,
+            losses=self.losses,
+            safety=self.safety,
+            settings=self.settings,
+            signs=signs,
+            waiting_for=self.waiting_for,
+            updating=self.updating,
             link_facts=self.link_facts,
-        )  # fmt: skip
+        )
         self.requests = Requests(
-            cluster, page, alerts=self.alerts, arbitration=arbitration, attributes=self.attributes, controller=self.controller,
-            fencer=self.fencer, settings=self.settings, signs=signs, waiting_for=self.waiting_for, updating=self.updating,
+            cluster,
+            page,
+            alerts=self.alerts,
+            arbitration=arbitration,
+            attributes=self.attributes,
+            controller=self.controller,
+            fencer=self.fencer,
+            settings=self.settings,
+            signs=signs,
+            waiting_for=self.waiting_for,
+            updating=self.updating,
             link_facts=self.link_facts,
-        )  # fmt: skip
+        )
         self.owner_notes = OwnerNotes(cluster, self.fencer.last_owners)
         self.option_dates = OptionDates(cluster, out)
         self.no_view = NoView(cluster, out, departure=self.departure, executor=self.executor, settings=self.settings)
-        self.log_input = LogInput(cluster, departure=self.departure, executor=self.executor, restart_facts=self.restart_facts)
+        self.log_input = LogInput(
+            cluster, departure=self.departure, executor=self.executor, restart_facts=self.restart_facts
+        )
         self._told_quorate = False
         self._situation_seen: tuple[object, ...] = ()
-
-    # ---- what others ask --------------------------------------------------------------------------------------------
 
     @property
     def configuration(self) -> ManagerConfiguration:
@@ -194,8 +222,6 @@ class Manager:
         """Whether this manager was asked to stop."""
         return self.departure.is_wanted
 
-    # ---- the one entry ----------------------------------------------------------------------------------------------
-
     def handle(self, event: ev.Outer, now: int) -> list[fx.Effect]:
         self.arbitration_inputs.pass_time(now)
         if self.effective_token.pass_time(now, is_somebody_lost=bool(self.arbitration_inputs.arbitration.facts.lost)):
@@ -218,7 +244,9 @@ class Manager:
         terms = self.feeder_link.terms(effects, now)
         if any(isinstance(effect, fx.StopNode) for effect in effects):
             return [*terms, *effects]
-        if self.feeder_link.found_at == found_at and not (self.own_promise.requested.off_ms and any(map(is_start, effects))):
+        if self.feeder_link.found_at == found_at and not (
+            self.own_promise.requested.off_ms and any(map(is_start, effects))
+        ):
             return [*terms, *effects]
         facts = self.restart_facts.before_start()
         return [*facts, *terms, *(effect for effect in effects if not (facts and isinstance(effect, fx.SaveFacts)))]
@@ -263,8 +291,6 @@ class Manager:
             if outputs:
                 self._out.pass_on(outputs)
 
-    # ---- start ------------------------------------------------------------------------------------------------------
-
     def _start(self, event: ev.Started, now: int) -> None:
         cluster, stored = self._cluster, event.stored
         cluster.wall, cluster.local = event.wall, LocalTime(event.wall, event.zone)
@@ -290,7 +316,9 @@ class Manager:
             settings_digest=configuration.settings_digest,
             nodes=_names(configuration),
         )
-        replica = Replication(identity, configuration.electorate, self._cluster.state, event.stored.promised, self._running)
+        replica = Replication(
+            identity, configuration.electorate, self._cluster.state, event.stored.promised, self._running
+        )
         replica.file = configuration.file
         replica.serves = self._serves
         replica.active = self._active
@@ -326,9 +354,11 @@ class Manager:
 
     def _running(self) -> tuple[str, ...]:
         """Transition keys and fencing requests that this node has taken on and not answered in the log."""
-        return tuple(sorted((*self.executor.running(), *self.hosts.running(), *(f"fence:{key}" for key in self.fencer.running()))))
-
-    # ---- the inner queue --------------------------------------------------------------------------------------------
+        return tuple(
+            sorted(
+                (*self.executor.running(), *self.hosts.running(), *(f"fence:{key}" for key in self.fencer.running()))
+            )
+        )
 
     def _drain(self, now: int) -> None:
         cluster, out = self._cluster, self._out
@@ -343,7 +373,11 @@ class Manager:
                     if self.departure.takes_over(entry, now):
                         continue
                     if isinstance(entry, entries.ActionResult):
-                        out.do(*cluster.optional_parts.call("alerts", [], self.alerts.result, entry, now, cluster.wall, cluster.state))
+                        out.do(
+                            *cluster.optional_parts.call(
+                                "alerts", [], self.alerts.result, entry, now, cluster.wall, cluster.state
+                            )
+                        )
                     out.pass_on(cluster.log.submit(entry))
                 case ev.Committed(entry=entries.ShutdownDone(node=cluster.node)):
                     self._route(ev.LetGo(), now)
@@ -356,15 +390,15 @@ class Manager:
                     self._route(output, now)
                 case fx.RunAgent() if is_connection(output):
                     out.pass_on(self.hosts.run(output, now))
-                case fx.RunScheduler() if bundles.has_nodes(output.cib) and (old := self._cluster.log.older_than(entries.BUNDLES)):
+                case fx.RunScheduler() if bundles.has_nodes(output.cib) and (
+                    old := self._cluster.log.older_than(entries.BUNDLES)
+                ):
                     out.do(fx.RunScheduler(key=output.key, cib=bundles.resting(output.cib, old)))
                 case fx.KillAgent() if (killed := self.hosts.kill(output.key)) is not None:
                     out.pass_on(killed)
                 case _:
                     out.do(output)
         raise InvariantError("the machines of this node keep each other busy without end")
-
-    # ---- the situation ----------------------------------------------------------------------------------------------
 
     def _situation_changed(self, now: int) -> bool:
         """Queue the new situation if it is one; also what hangs on it."""
@@ -380,7 +414,12 @@ class Manager:
             pass_on(self.arbitration_inputs.consider(now))
             self._situation_seen = self._situation_inputs(awaits_engine)
             situation = situation_now(
-                cluster, self.arbitration_inputs, self.watchdog_waits, now, seeks_engine=seeks_engine, awaits_engine=awaits_engine
+                cluster,
+                self.arbitration_inputs,
+                self.watchdog_waits,
+                now,
+                seeks_engine=seeks_engine,
+                awaits_engine=awaits_engine,
             )
         if situation == before:
             kept = (self.settings.away_until, self.promise_records.served_in)
@@ -402,7 +441,13 @@ class Manager:
 
     def _situation_inputs(self, awaits_engine: bool) -> tuple[object, ...]:
         cluster = self._cluster
-        return cluster.log.changes, cluster.options, self.arbitration_inputs.version, self.promise_records.version, awaits_engine
+        return (
+            cluster.log.changes,
+            cluster.options,
+            self.arbitration_inputs.version,
+            self.promise_records.version,
+            awaits_engine,
+        )
 
     def _note_in_cib(self, situation: ev.Situation) -> None:
         """Write the quorum and the DC into the CIB, where Pacemaker's tools look for them."""

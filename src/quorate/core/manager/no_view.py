@@ -26,7 +26,9 @@ class NoView(ManagerPart):
     EVENTS = (ev.Started, group.ViewChanged, group.EngineGone, ev.Handled)
     TIMERS = (NO_VIEW_TIMER,)
 
-    def __init__(self, cluster: KnownCluster, out: Outputs, *, departure: Departure, executor: Executor, settings: AgreedSettings) -> None:
+    def __init__(
+        self, cluster: KnownCluster, out: Outputs, *, departure: Departure, executor: Executor, settings: AgreedSettings
+    ) -> None:
         self._cluster = cluster
         self._out = out
         self._departure = departure
@@ -44,7 +46,9 @@ class NoView(ManagerPart):
             case group.ViewChanged():
                 self._since = None
             case group.EngineGone() if self._since is None:
-                self._since = moment.now  # an engine that ends again and again gives no new time: the others do not wait longer either
+                self._since = (
+                    moment.now
+                )  # an engine that ends again and again gives no new time: the others do not wait longer either
             case ev.TimerFired():
                 return self._stop(moment.now)
         return ()

@@ -24,7 +24,9 @@ class OptionalParts:
         self.disabled: dict[OptionalPart, str] = {}  # with the error
         self._reports: list[fx.Effect] = []
 
-    def call(self, part: OptionalPart, default: _D, function: Callable[_P, _T], *arguments: _P.args, **keywords: _P.kwargs) -> _T | _D:
+    def call(
+        self, part: OptionalPart, default: _D, function: Callable[_P, _T], *arguments: _P.args, **keywords: _P.kwargs
+    ) -> _T | _D:
         """Return the result of a part's function, or `default` if the part is disabled or fails now."""
         if part in self.disabled:
             return default
@@ -32,7 +34,9 @@ class OptionalParts:
             return function(*arguments, **keywords)
         except Exception as error:
             self.disabled[part] = format_error(error)
-            self._reports.append(fx.Report(severity="error", code=REPORT, fields={"part": part, "error": self.disabled[part]}))
+            self._reports.append(
+                fx.Report(severity="error", code=REPORT, fields={"part": part, "error": self.disabled[part]})
+            )
             return default
 
     def take_reports(self) -> list[fx.Effect]:

@@ -38,13 +38,19 @@ class OwnPromise(ManagerPart):
     EVENTS = (ev.FeederReported, ev.Applied, ev.EntryLost, ev.Drained, group.ViewChanged, group.EngineGone)
     TIMERS = (RETRY_TIMER,)
 
-    def __init__(self, cluster: KnownCluster, records: PromiseRecords, arbitration: Arbitration, settings: AgreedSettings) -> None:
+    def __init__(
+        self, cluster: KnownCluster, records: PromiseRecords, arbitration: Arbitration, settings: AgreedSettings
+    ) -> None:
         self._cluster = cluster
         self._records = records
         self._arbitration = arbitration
         self._settings = settings
         self._desired = NOTHING
-        self._chosen: tuple[tuple[object, ...], Promise, Promise] = ((), NOTHING, NOTHING)  # for what, the desired and the assumed one
+        self._chosen: tuple[tuple[object, ...], Promise, Promise] = (
+            (),
+            NOTHING,
+            NOTHING,
+        )  # for what, the desired and the assumed one
         self._statement: entries.PromiseStated | None = None  # the last one of this view
         self._is_sent = self._is_applied = False
         self._serial = 0
@@ -80,7 +86,9 @@ class OwnPromise(ManagerPart):
             return False
         if table.is_stated:
             return True
-        return not self._records.is_known_to_majority(cluster.log.hellos, now) and not self._is_last_before_quorum_loss(cluster.node)
+        return not self._records.is_known_to_majority(cluster.log.hellos, now) and not self._is_last_before_quorum_loss(
+            cluster.node
+        )
 
     def awaits_others(self, now: int) -> bool:
         """Return whether a member still needs this node's vote for a longer promise, before the departures cost it its quorum."""
@@ -89,7 +97,12 @@ class OwnPromise(ManagerPart):
             return False
         for name in cluster.situation.online:
             record = cluster.promises.records.get(name)
-            if record is None or record.is_assumed or cluster.state.record(name).leaving or not self._is_last_before_quorum_loss(name):
+            if (
+                record is None
+                or record.is_assumed
+                or cluster.state.record(name).leaving
+                or not self._is_last_before_quorum_loss(name)
+            ):
                 continue
             wanted = promise_before_quorum_loss(cluster.state.cib, cluster.options, cluster.timing, name)
             is_shorter = record.promise.off_ms > 0 and not 0 < wanted.off_ms <= record.promise.off_ms
@@ -119,10 +132,14 @@ class OwnPromise(ManagerPart):
         outputs: list[Output] = []
         if self.leaves_serving and table.owed.off_ms and not table.is_stated and cluster.situation.rights.quorate:
             outputs += self._records.open_lineage(cluster.log.hellos, now)
-        if record is None or (cluster.state.record(cluster.node).leaving and not (self.leaves_serving and table.is_stated)):
+        if record is None or (
+            cluster.state.record(cluster.node).leaving and not (self.leaves_serving and table.is_stated)
+        ):
             return outputs
         before = table.owed
-        if not record.is_assumed and not (table.is_stated and table.owed.covers(record.promise)):  # this node has lost its disk
+        if not record.is_assumed and not (
+            table.is_stated and table.owed.covers(record.promise)
+        ):  # this node has lost its disk
             table.owed, table.is_stated = strongest(table.owed, record.promise), True
         elif not table.is_stated:
             self._desired = NOTHING
@@ -131,16 +148,26 @@ class OwnPromise(ManagerPart):
             elif cluster.situation.rights.quorate:
                 outputs += self._records.open_lineage(cluster.situation.online, now)
         outputs += self._negotiate(now) if cluster.situation.rights.quorate else []
-        is_bound = any(self._records.promise_of(name).off_ms for name in cluster.situation.online) or table.owed.off_ms > 0
-        self._arbitration.renewal_interval_ns = (SECOND if len(cluster.situation.online) == 1 else SECOND // 2) if is_bound else 0
+        is_bound = (
+            any(self._records.promise_of(name).off_ms for name in cluster.situation.online) or table.owed.off_ms > 0
+        )
+        self._arbitration.renewal_interval_ns = (
+            (SECOND if len(cluster.situation.online) == 1 else SECOND // 2) if is_bound else 0
+        )
         if table.owed != before and (before.off_ms or table.owed.off_ms):
-            fields = {"promise": in_words(describe(table.owed)), "off_ms": str(table.owed.off_ms), "reason": table.owed.reason}
+            fields = {
+                "promise": in_words(describe(table.owed)),
+                "off_ms": str(table.owed.off_ms),
+                "reason": table.owed.reason,
+            }
             outputs.append(fx.Report(severity="notice", code="promise-changed", fields=fields))
         return [*self._records.save(), *outputs, *self._send(now)]
 
     def _is_configuration_known(self, now: int) -> bool:
         """Return whether every later partition with quorum will have the options from which this node's promise is assumed."""
-        return self._cluster.log.configuration_stands and self._records.is_known_to_majority(self._cluster.situation.online, now)
+        return self._cluster.log.configuration_stands and self._records.is_known_to_majority(
+            self._cluster.situation.online, now
+        )
 
     def _negotiate(self, now: int) -> list[Output]:
         """Take the next step towards the promise that the options ask for."""
@@ -157,13 +184,20 @@ class OwnPromise(ManagerPart):
         if promise is None:
             return []
         record, statement = table.records[cluster.node], self._statement
-        is_done = (record.promise, record.is_assumed, table.owed, table.is_stated) == (promise, is_compatible, promise, not is_compatible)
+        is_done = (record.promise, record.is_assumed, table.owed, table.is_stated) == (
+            promise,
+            is_compatible,
+            promise,
+            not is_compatible,
+        )
         if is_done and (statement is None or self._is_applied):
             return []
         if statement is None or (statement.promise, statement.is_assumed) != (promise, is_compatible):
             table.owed, table.is_stated = strongest(promise, table.owed), True
             self._serial += 1
-            self._statement = entries.PromiseStated(node=cluster.node, promise=promise, is_assumed=is_compatible, serial=self._serial)
+            self._statement = entries.PromiseStated(
+                node=cluster.node, promise=promise, is_assumed=is_compatible, serial=self._serial
+            )
             self._is_sent = self._is_applied = False
         elif self._is_applied and self._records.is_recorded(cluster.node, now):
             table.owed, table.is_stated = promise, not is_compatible
@@ -193,7 +227,9 @@ class OwnPromise(ManagerPart):
         if desired.off_ms and self.leaves_serving:
             desired = Promise(reason="left-serving")
         if desired.off_ms and now < self._settings.away_until:
-            desired = msgspec.structs.replace(desired, off_ms=desired.off_ms + CHANGE_AWAY_NS // MILLISECOND, reason="engine-change")
+            desired = msgspec.structs.replace(
+                desired, off_ms=desired.off_ms + CHANGE_AWAY_NS // MILLISECOND, reason="engine-change"
+            )
         return desired, assumed
 
     def _enforceable(self, desired: Promise) -> Promise | None:

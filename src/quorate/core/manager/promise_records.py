@@ -44,7 +44,9 @@ class PromiseRecords(ManagerPart):
         self._arbitration = arbitration
         self._executor = executor
         self.version = 0  # grows with each change of the table, or of a node attribute from which a promise follows
-        self.served_in: Term | None = None  # since which term this node has run services without a break; the present one if it runs none
+        self.served_in: Term | None = (
+            None  # since which term this node has run services without a break; the present one if it runs none
+        )
         self._written = b""
         self._write_key = self._durable_key = 0  # negative, unlike the keys of the log's writes
         self._assumed_for: tuple[object, ...] = ()
@@ -75,8 +77,6 @@ class PromiseRecords(ManagerPart):
                 return self._update(moment.now)
         return ()
 
-    # ---- questions of other parts -----------------------------------------------------------------------------------
-
     @property
     def is_in_use(self) -> bool:
         """Whether this cluster has promises, or had them."""
@@ -101,7 +101,9 @@ class PromiseRecords(ManagerPart):
     def is_recorded(self, node: str, now: int) -> bool:
         """Return whether the node has stated a promise in this view that every later partition with quorum will know."""
         index = self._stated_at.get(node)
-        return index is not None and self.is_known_to_majority([name for name, stored in self._stored.items() if stored >= index], now)
+        return index is not None and self.is_known_to_majority(
+            [name for name, stored in self._stored.items() if stored >= index], now
+        )
 
     def is_unrecorded(self, node: str, now: int) -> bool:
         """Return whether the node has stated a promise in this view that is not recorded yet."""
@@ -126,7 +128,12 @@ class PromiseRecords(ManagerPart):
     def open_lineage(self, nodes: Collection[str], now: int) -> list[Output]:
         """Have this view open a lineage, if these members need an arbiter to make a majority and it has nothing to confirm yet."""
         replica = self._cluster.log
-        if self._is_opening or not replica.is_lineage_due or replica.older_than(PROMISES) or self._have_quorum(nodes, now, lineage=-1):
+        if (
+            self._is_opening
+            or not replica.is_lineage_due
+            or replica.older_than(PROMISES)
+            or self._have_quorum(nodes, now, lineage=-1)
+        ):
             return []
         self._is_opening = True
         return [fx.Log(entry=entries.LineageOpened())]
@@ -134,12 +141,14 @@ class PromiseRecords(ManagerPart):
     def _have_quorum(self, nodes: Collection[str], now: int, lineage: int) -> bool:
         """Return whether these nodes have quorum together with the arbiters that have confirmed this lineage."""
         facts = QuorumFacts(
-            presences=dict.fromkeys(nodes, Presence.ONLINE), seen_all=True, synced=True, writable=True, policy="stop",
+            presences=dict.fromkeys(nodes, Presence.ONLINE),
+            seen_all=True,
+            synced=True,
+            writable=True,
+            policy="stop",
             standing=self._arbitration.standing(now, lineage=lineage),
-        )  # fmt: skip
+        )
         return is_quorate(self._cluster.electorate, facts)[0]
-
-    # ---- the disk ---------------------------------------------------------------------------------------------------
 
     def _load(self, stored: ev.StoredState) -> list[Output]:
         """Read the table. If it is damaged, the node keeps the shortest promise that it can have made until it has stated another."""
@@ -152,7 +161,9 @@ class PromiseRecords(ManagerPart):
             cluster.promises = decode_table(stored.promises)
         except msgspec.MsgspecError as error:
             timing = cluster.timing
-            cluster.promises.owed = Promise(off_ms=timing.shortest_off_ms, has_watchdog=timing.watchdog_ms > 0, grace_ms=timing.grace_ms)
+            cluster.promises.owed = Promise(
+                off_ms=timing.shortest_off_ms, has_watchdog=timing.watchdog_ms > 0, grace_ms=timing.grace_ms
+            )
             cluster.promises.is_stated = True
             return [fx.Report(severity="error", code="promises-unreadable", fields={"error": str(error)}), *self.save()]
         return []
@@ -173,14 +184,14 @@ class PromiseRecords(ManagerPart):
         self.version += 1
         return [fx.SavePromiseTable(key=self._write_key, data=data, binds_release=table.binds_release)]
 
-    # ---- the log ----------------------------------------------------------------------------------------------------
-
     def _on_applied(self, event: ev.Applied) -> None:
         cluster, entry = self._cluster, event.entry
         match entry:
             case entries.PromiseStated():
                 version = (cluster.log.epoch, event.view_index, 0)
-                cluster.promises.records[entry.node] = PromiseRecord(promise=entry.promise, version=version, is_assumed=entry.is_assumed)
+                cluster.promises.records[entry.node] = PromiseRecord(
+                    promise=entry.promise, version=version, is_assumed=entry.is_assumed
+                )
                 self._stated_at[entry.node] = event.view_index
                 self.version += 1
             case entries.AttributeUpdate() if entry.pattern or entry.name in (UNARMED, "maintenance"):
@@ -198,7 +209,9 @@ class PromiseRecords(ManagerPart):
 
     def _term(self) -> Term:
         """Return the present term. A node whose disk has missed the last majority's epoch learns that epoch from the arbiter."""
-        return max(self._cluster.log.epoch, self._arbitration.recorded_epoch) // MAJORITY_STEP, self._arbitration.needed_token
+        return max(
+            self._cluster.log.epoch, self._arbitration.recorded_epoch
+        ) // MAJORITY_STEP, self._arbitration.needed_token
 
     def _update(self, now: int) -> list[Output]:
         cluster = self._cluster
@@ -206,7 +219,11 @@ class PromiseRecords(ManagerPart):
         if not self._is_merged and (plan := cluster.log.plan) is not None:
             self._is_merged = True
             outputs += self._merge(plan)
-            self._leavers = {name for name in cluster.log.hellos if get_attribute(cluster.state.cib, name, "shutdown") not in (None, "0")}
+            self._leavers = {
+                name
+                for name in cluster.log.hellos
+                if get_attribute(cluster.state.cib, name, "shutdown") not in (None, "0")
+            }
         if cluster.situation.synced:
             self._assume_for_members()
             self._trust_lineage(now)
@@ -216,7 +233,9 @@ class PromiseRecords(ManagerPart):
         self._note_still_bound(now)
         outputs += self.save()
         lineage = cluster.state.position.lineage
-        outputs += self._arbitration.present_lineage(min(lineage, cluster.promises.trusted_lineage), cluster.log.durable_lineage, now)
+        outputs += self._arbitration.present_lineage(
+            min(lineage, cluster.promises.trusted_lineage), cluster.log.durable_lineage, now
+        )
         index = max(self._stated_at.values(), default=0)
         if index > self._acknowledged and self.is_durable and cluster.log.is_synced:
             self._acknowledged = index
@@ -238,14 +257,24 @@ class PromiseRecords(ManagerPart):
         known_expiry = table.expired.get(cluster.node)
         for name, hello in sorted(cluster.log.hellos.items()):
             try:
-                other = decode_table(hello.promises) if hello.promises else PromiseTable(trusted_lineage=hello.position.lineage)
+                other = (
+                    decode_table(hello.promises)
+                    if hello.promises
+                    else PromiseTable(trusted_lineage=hello.position.lineage)
+                )
             except msgspec.MsgspecError as error:
-                outputs.append(fx.Report(severity="error", code="bad-message", fields={"sender": name, "error": str(error)}))
+                outputs.append(
+                    fx.Report(severity="error", code="bad-message", fields={"sender": name, "error": str(error)})
+                )
                 continue
             table.merge(other)
-            if name == plan.source != cluster.node:  # of a pair, the node that gives up its configuration knows all that both have done
+            if (
+                name == plan.source != cluster.node
+            ):  # of a pair, the node that gives up its configuration knows all that both have done
                 gives_way = cluster.node in plan.needs and len(cluster.electorate.names) == 2
-                table.trusted_lineage = max(table.trusted_lineage, hello.position.lineage if gives_way else other.trusted_lineage)
+                table.trusted_lineage = max(
+                    table.trusted_lineage, hello.position.lineage if gives_way else other.trusted_lineage
+                )
         expiry = table.expired.get(cluster.node)
         if expiry is not None and expiry != known_expiry and self.served_in is not None and self.served_in <= expiry:
             outputs += self._self_fence()
@@ -271,10 +300,14 @@ class PromiseRecords(ManagerPart):
         if key == self._assumed_for:
             return
         self._assumed_for = key
-        self._to_release = tuple(name for name in online if reason_for_nothing(cluster.state.cib, cluster.options, cluster.timing, name))
+        self._to_release = tuple(
+            name for name in online if reason_for_nothing(cluster.state.cib, cluster.options, cluster.timing, name)
+        )
         older = cluster.log.older_than(PROMISES)
         for name in online:
-            if (name in older or name not in records or records[name].is_assumed) and not cluster.state.record(name).leaving:
+            if (name in older or name not in records or records[name].is_assumed) and not cluster.state.record(
+                name
+            ).leaving:
                 self._assume(name, self.assumed(name))
         if cluster.log.settings_stand:
             for by_node in (records, cluster.promises.expired):
@@ -284,9 +317,15 @@ class PromiseRecords(ManagerPart):
     def _assume(self, node: str, promise: Promise) -> None:
         replica, records = self._cluster.log, self._cluster.promises.records
         is_older = node in replica.older_than(PROMISES)
-        record = PromiseRecord(promise=promise, version=(replica.epoch, replica.index, 1), is_assumed=True, is_older_release=is_older)
+        record = PromiseRecord(
+            promise=promise, version=(replica.epoch, replica.index, 1), is_assumed=True, is_older_release=is_older
+        )
         known = records.get(node)
-        if known is None or known.version[0] != replica.epoch or msgspec.structs.replace(known, version=record.version) != record:
+        if (
+            known is None
+            or known.version[0] != replica.epoch
+            or msgspec.structs.replace(known, version=record.version) != record
+        ):
             records[node] = record
 
     def _trust_lineage(self, now: int) -> None:

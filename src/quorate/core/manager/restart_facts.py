@@ -64,7 +64,9 @@ class _Facts(msgspec.Struct, frozen=True, kw_only=True):
     is_outcast: bool = False
     token_ms: int = 0  # the longest that counted
     losses: tuple[Loss, ...] = ()
-    changing: tuple[tuple[str, int], ...] = ()  # nodes that get another engine, and until when they may be away (BOOTTIME ns)
+    changing: tuple[
+        tuple[str, int], ...
+    ] = ()  # nodes that get another engine, and until when they may be away (BOOTTIME ns)
     found_at: int | None = None  # these two as in `FeederLink`
     had_quorum: bool = False
     served_in: Term | None = None  # as in `PromiseRecords`
@@ -103,9 +105,18 @@ class RestartFacts(ManagerPart):
     TIMERS = (FACTS_TIMER,)
 
     def __init__(
-        self, cluster: KnownCluster, out: Outputs, *, executor: Executor, arbitration_inputs: ArbitrationInputs, losses: Losses,
-        effective_token: EffectiveToken, records: PromiseRecords, feeder_link: FeederLink, watchdog_waits: WatchdogWaits,
-    ) -> None:  # fmt: skip
+        self,
+        cluster: KnownCluster,
+        out: Outputs,
+        *,
+        executor: Executor,
+        arbitration_inputs: ArbitrationInputs,
+        losses: Losses,
+        effective_token: EffectiveToken,
+        records: PromiseRecords,
+        feeder_link: FeederLink,
+        watchdog_waits: WatchdogWaits,
+    ) -> None:
         self._cluster = cluster
         self._out = out
         self._executor = executor
@@ -187,8 +198,6 @@ class RestartFacts(ManagerPart):
         cib, node = self._cluster.state.cib, self._cluster.node
         self._executor.resume(active_on(cib, node) if is_replaced(cib, node) else {}, last_call(cib))
 
-    # ---- keeping ----------------------------------------------------------------------------------------------------
-
     def keep(self) -> None:
         """The facts, when they have changed."""
         self._out.do(*self._changed_facts())
@@ -210,9 +219,14 @@ class RestartFacts(ManagerPart):
         stays = tuple(each for each in self._executor.activities() if spared is None or each.resource in spared)
         return fx.SaveFacts(data=self._facts(stays, ends=True, is_expected=is_expected))
 
-    def _facts(self, activities: tuple[entries.ActionRequest, ...], *, ends: bool = False, is_expected: bool = False) -> bytes:
+    def _facts(
+        self, activities: tuple[entries.ActionRequest, ...], *, ends: bool = False, is_expected: bool = False
+    ) -> bytes:
         cluster, replica, arbitration_inputs = self._cluster, self._cluster.log, self._arbitration_inputs
-        lost_at, exclusive_until = arbitration_inputs.arbitration.lost_at, arbitration_inputs.arbitration.continuity.exclusive_until
+        lost_at, exclusive_until = (
+            arbitration_inputs.arbitration.lost_at,
+            arbitration_inputs.arbitration.continuity.exclusive_until,
+        )
         unpromised = {name for name, record in cluster.promises.records.items() if not record.promise.off_ms}
         absent = {
             name: _Absent(each.presence, each.boot_id, each.losses, each.word, lost_at.get(boot), name in unpromised)
@@ -237,13 +251,13 @@ class RestartFacts(ManagerPart):
                 found_at=None if is_expected else self._feeder_link.found_at,
                 had_quorum=self._feeder_link.had_quorum and not is_expected,
                 served_in=None if is_expected else self._records.served_in,
-                exclusive_until=None if ends or exclusive_until is None else exclusive_until - exclusive_until % LEASE_STEP_NS,
+                exclusive_until=None
+                if ends or exclusive_until is None
+                else exclusive_until - exclusive_until % LEASE_STEP_NS,
                 view=self._watchdog_waits.view,
                 left_at=self._watchdog_waits.left_at,
             )
         )
-
-    # ---- what runs here ---------------------------------------------------------------------------------------------
 
     def _note_activities(self, now: int) -> None:
         """A manager that is started again must know what this one was running, should it find no group."""

@@ -61,7 +61,9 @@ def kind_of(code: str) -> str:
 
 def written(signs: Iterable[Sign]) -> str | None:
     """The signs as the value of an attribute, or None if there is none. The first of each kind is enough."""
-    found = {(each.node, KINDS.index(each.kind)): each for each in sorted(signs, key=lambda each: each.link, reverse=True)}
+    found = {
+        (each.node, KINDS.index(each.kind)): each for each in sorted(signs, key=lambda each: each.link, reverse=True)
+    }
     return " ".join(f"{each.kind}|{each.node}|{each.link}|{each.address}" for _, each in sorted(found.items())) or None
 
 

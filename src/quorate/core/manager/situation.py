@@ -24,15 +24,22 @@ TURN_TIMER = "node-options"
 
 
 def situation_now(
-    cluster: KnownCluster, arbitration_inputs: ArbitrationInputs, watchdog_waits: WatchdogWaits, now: int, *, seeks_engine: bool = False,
+    cluster: KnownCluster,
+    arbitration_inputs: ArbitrationInputs,
+    watchdog_waits: WatchdogWaits,
+    now: int,
+    *,
+    seeks_engine: bool = False,
     awaits_engine: bool = False,
-) -> ev.Situation:  # fmt: skip
+) -> ev.Situation:
     replica, electorate, presences = cluster.log, cluster.electorate, cluster.state.presences
     policy = cluster.options.policy
     # a DC stands once a majority (or everybody) is synced: before that, rights would flap with each member's disk
     synced = replica.is_synced and replica.dc is not None
     if not synced or replica.view is None:
-        nobody = rights(electorate, QuorumFacts(presences={}, seen_all=False, synced=False, writable=False, policy=policy))
+        nobody = rights(
+            electorate, QuorumFacts(presences={}, seen_all=False, synced=False, writable=False, policy=policy)
+        )
         return msgspec.structs.replace(
             before_any_view(cluster.node, incarnation=cluster.situation.incarnation),
             view=replica.view,
@@ -51,7 +58,8 @@ def situation_now(
             standing=arbitration_inputs.standing(now),
             disputed=bool(replica.differing),
             seeks_engine=seeks_engine and not accounted_for,
-            awaits_engine=awaits_engine and not cluster.configuration.self_fences,  # else the others count on its promise
+            awaits_engine=awaits_engine
+            and not cluster.configuration.self_fences,  # else the others count on its promise
         ),
     )
     expiries = watchdog_waits.expiries(granted, now)

@@ -35,9 +35,11 @@ LOOK_NS = SECOND
 SLOW_LOOK_NS = 10 * SECOND  # while people or the window are waited for
 AGAIN_NS = 5 * SECOND  # after which a step that has not come back from the log is written again
 _REPORTS = {
-    UpdateStep.STOPPED: ("error", "update-stopped"), UpdateStep.HELD: ("notice", "update-held"), UpdateStep.DONE: ("notice", "update-done"),
+    UpdateStep.STOPPED: ("error", "update-stopped"),
+    UpdateStep.HELD: ("notice", "update-held"),
+    UpdateStep.DONE: ("notice", "update-done"),
     UpdateStep.ABANDONED: ("warning", "update-abandoned"),
-}  # fmt: skip
+}
 
 
 class Updating(ManagerPart):
@@ -58,8 +60,6 @@ class Updating(ManagerPart):
         self._number = 0
         self._told: tuple[object, ...] | None = None
 
-    # ---- what others ask --------------------------------------------------------------------------------------------
-
     @property
     def updates(self) -> Updates | None:
         """The state of the updates in the CIB, or None if a later release has written it."""
@@ -71,7 +71,11 @@ class Updating(ManagerPart):
         cluster, updates = self._cluster, self.updates
         if cluster.replica is None or updates is None or self._too_old():
             return False
-        return cluster.situation.rights.write and cluster.replica.writable and cluster.replica.is_committed(updates.request)
+        return (
+            cluster.situation.rights.write
+            and cluster.replica.writable
+            and cluster.replica.is_committed(updates.request)
+        )
 
     def banner(self) -> Sentence | None:
         updates = self.updates
@@ -96,8 +100,6 @@ class Updating(ManagerPart):
             return say("update.too-old", nodes=old or (self._cluster.node,))
         after = wishes.granted(updates, wish, self._sight(is_idle=True), user)
         return self._change(wish.request, after) if isinstance(after, Updates) else after
-
-    # ---- what happens -----------------------------------------------------------------------------------------------
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
         match event:
@@ -147,7 +149,9 @@ class Updating(ManagerPart):
             and now - self._step_since > SLOW_LOOK_NS
         )
         out: list[Output] = [fx.SetTimer(name=TIMER, at=now + (SLOW_LOOK_NS if is_slow else LOOK_NS))]
-        after = steps.following(updates, self._sight(is_idle=self._controller.is_idle, waited_s=(now - self._step_since) // SECOND))
+        after = steps.following(
+            updates, self._sight(is_idle=self._controller.is_idle, waited_s=(now - self._step_since) // SECOND)
+        )
         return out if after is None else [*out, *self._write(updates, after, now)]
 
     def _write(self, updates: Updates, after: Updates | None, now: int) -> list[Output]:
@@ -156,7 +160,13 @@ class Updating(ManagerPart):
             return []
         self._written = (updates.serial, now)
         self._number += 1
-        return [fx.Log(entry=self._change(f"{STEP}{self._cluster.node}:{self._cluster.situation.incarnation}:{self._number}", after))]
+        return [
+            fx.Log(
+                entry=self._change(
+                    f"{STEP}{self._cluster.node}:{self._cluster.situation.incarnation}:{self._number}", after
+                )
+            )
+        ]
 
     def _forgotten(self, updates: Updates, now: int) -> list[Output]:
         """An older member would lose the set with the next replacement of the configuration, and the replicas would differ. So the list of
@@ -174,12 +184,21 @@ class Updating(ManagerPart):
             kind, xml = "delete", holder(None)
         else:
             present = self.updates
-            numbered = msgspec.structs.replace(after, serial=(present.serial if present is not None else 0) + 1, request=request)
+            numbered = msgspec.structs.replace(
+                after, serial=(present.serial if present is not None else 0) + 1, request=request
+            )
             kind, xml = "modify", b"<crm_config>" + holder(numbered) + b"</crm_config>"
         return entries.Change(
-            request=request, origin=cluster.node, client=CLIENT, user="", kind=kind, section="crm_config", xml=xml, allow_create=True,
+            request=request,
+            origin=cluster.node,
+            client=CLIENT,
+            user="",
+            kind=kind,
+            section="crm_config",
+            xml=xml,
+            allow_create=True,
             at=cluster.wall,
-        )  # fmt: skip
+        )
 
     def _too_old(self) -> tuple[str, ...]:
         replica = self._cluster.replica

@@ -56,12 +56,18 @@ class Upkeep(ManagerPart):
         return fx.Log(
             entry=entries.Change(
                 request=f"{self.name}:{node}:{cluster.situation.incarnation}:{self._number}",
-                origin=node, client=CLIENT, user="", kind=kind, section=section, xml=xml, allow_create=True, at=cluster.wall,
+                origin=node,
+                client=CLIENT,
+                user="",
+                kind=kind,
+                section=section,
+                xml=xml,
+                allow_create=True,
+                at=cluster.wall,
             )
-        )  # fmt: skip
+        )
 
 
-# ---- the nodes of the configuration ----------------------------------------------------------------------------------
 # The nodes of the configuration: members always have a place there, and who is taken out is neither fenced nor waited for.
 # Decided here: that the DC gives each member that the CIB's `nodes` do not have its element, as Pacemaker's controller does (nothing runs
 # on a node without one), and what `crm_node --remove` may take out. What is known of the machine itself stays as it is.
@@ -97,13 +103,14 @@ class Members(Upkeep):
     def _look(self) -> list[Output]:
         state = self._cluster.state
         missing = [
-            name for name in self._cluster.situation.online if element_of(state, name) is None and has_place(state.cib, name)
+            name
+            for name in self._cluster.situation.online
+            if element_of(state, name) is None and has_place(state.cib, name)
         ]
         new = b"".join(_element(str(state.record(name).id), name) for name in missing)
         return [self._change("modify", "nodes", b"<nodes>" + new + b"</nodes>")] if new else []
 
 
-# ---- nodes without any defence ---------------------------------------------------------------------------------------
 # Exclusive services are not started until the operator says so in so many words.
 # Decided here: whether nothing but fencing keeps two sides apart (`rests_on_fencing`), and that the configuration then carries the
 # cluster option `two-nodes-without-defence`. A fresh cluster is born with `refused`; no change of the configuration takes that away but

@@ -43,8 +43,6 @@ from .cluster import KnownCluster
 from .engine_restarts import EngineRestarts
 from .signs import Sign, Signs
 
-# ---- a wait as data --------------------------------------------------------------------------------------------------
-
 
 class Awaited(msgspec.Struct, frozen=True, kw_only=True):
     """One thing that the cluster waits for. `command` ends the wait, if there is such a command. `stops_all`: nothing at all is started
@@ -58,7 +56,9 @@ class Awaited(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def told(self) -> Waiting:
         """This wait in the form that a client gets."""
-        return Waiting(code=self.code, text=in_words(self.said), command=self.command, stops_all=self.stops_all, said=self.said)
+        return Waiting(
+            code=self.code, text=in_words(self.said), command=self.command, stops_all=self.stops_all, said=self.said
+        )
 
 
 def shown(names: Sequence[str], most: int) -> Sentence:
@@ -76,7 +76,6 @@ def _shown(code: str, names: Sequence[Said], most: int) -> Sentence:
     return say(code, names=tuple(names[:most]), more=more)
 
 
-# ---- nodes that are not fenced yet -----------------------------------------------------------------------------------
 # What waits for a fencing that does not come: which resources, why it fails, what to look at, and how to confirm it by hand.
 # Decided here: the sentences. A node is told of that is lost, and a member that must be fenced for a resource which could not be stopped
 # there, as long as its history says so.
@@ -143,9 +142,6 @@ def _shortened(reason: Said) -> Said:
     return reason if len(text) <= _REASON_CHARACTERS_MAX else shortened(text, _REASON_CHARACTERS_MAX)
 
 
-# ---- all that the cluster waits for ----------------------------------------------------------------------------------
-
-
 TIMER = "node-standstill"
 TOLD_NS = 10 * SECOND
 SHOWN_MAX = 4  # differences of two files
@@ -169,7 +165,12 @@ class WaitingFor(ManagerPart):
     TIMERS = (TIMER,)
 
     def __init__(
-        self, cluster: KnownCluster, arbitration: Arbitration, engine_restarts: EngineRestarts, fencer: Fencer, signs: Signs
+        self,
+        cluster: KnownCluster,
+        arbitration: Arbitration,
+        engine_restarts: EngineRestarts,
+        fencer: Fencer,
+        signs: Signs,
     ) -> None:
         self._cluster = cluster
         self._arbitration = arbitration
@@ -243,8 +244,6 @@ class WaitingFor(ManagerPart):
             stops_all=True,
         )
 
-    # ---- this side has no quorum ------------------------------------------------------------------------------------
-
     def _of_quorum(self, now: int) -> Iterator[Awaited]:
         cluster = self._cluster
         rights = cluster.situation.rights
@@ -267,7 +266,9 @@ class WaitingFor(ManagerPart):
                 yield Awaited(code="nodes", said=said, command=command, stops_all=True)
         elif reason == "engine" and missing:
             command = f"{CONFIRM} {silent[0]}" if silent else ""
-            yield Awaited(code="nodes", said=say("manager.seeking-nodes", nodes=tuple(missing)), command=command, stops_all=True)
+            yield Awaited(
+                code="nodes", said=say("manager.seeking-nodes", nodes=tuple(missing)), command=command, stops_all=True
+            )
         elif reason == "votes":
             yield from self._of_votes(now)
 
@@ -288,20 +289,29 @@ class WaitingFor(ManagerPart):
                 detail = line.last.detail or say("manager.no-answer")
                 yield Awaited(
                     code="arbiter",
-                    said=say("manager.waiting-for-arbiter", name=line.arbiter.name, count=count, start=start, detail=detail),
+                    said=say(
+                        "manager.waiting-for-arbiter", name=line.arbiter.name, count=count, start=start, detail=detail
+                    ),
                     command="quorate arbiters --try",
                     stops_all=stops_all,
                 )
                 return
             if line.last.verdict is Verdict.HELD:
                 holder = line.last.holder
-                if line.last.detail and (not holder or holder == cluster.node or settled_by(presences.get(holder, Presence.UNSEEN))):
+                if line.last.detail and (
+                    not holder or holder == cluster.node or settled_by(presences.get(holder, Presence.UNSEEN))
+                ):
                     said = say("manager.arbiter-not-yet", name=line.arbiter.name, detail=line.last.detail, count=count)
                     yield Awaited(code="arbiter", said=said, command="quorate arbiters --try", stops_all=stops_all)
                     return
                 yield Awaited(
                     code="arbiter",
-                    said=say("manager.arbiter-decided", name=line.arbiter.name, holder=holder or say("manager.other-side"), count=count),
+                    said=say(
+                        "manager.arbiter-decided",
+                        name=line.arbiter.name,
+                        holder=holder or say("manager.other-side"),
+                        count=count,
+                    ),
                     command="quorate links",
                     stops_all=stops_all,
                 )
@@ -313,8 +323,6 @@ class WaitingFor(ManagerPart):
                 command="quorate links",
                 stops_all=stops_all,
             )
-
-    # ---- what a lost node held --------------------------------------------------------------------------------------
 
     def _of_lost_nodes(self, now: int) -> Iterator[Awaited]:
         cluster = self._cluster
@@ -343,8 +351,16 @@ class WaitingFor(ManagerPart):
                     yield Awaited(code="lapse", said=said)
                     continue
                 command = f"{CONFIRM} {name}"
-                yield Awaited(code="lapse", said=say("manager.lapse", node=name, seconds=seconds, command=command), command=command)
-            elif name in situation.unproven and (record := cluster.promises.records.get(name)) is not None and not record.promise.off_ms:
+                yield Awaited(
+                    code="lapse",
+                    said=say("manager.lapse", node=name, seconds=seconds, command=command),
+                    command=command,
+                )
+            elif (
+                name in situation.unproven
+                and (record := cluster.promises.records.get(name)) is not None
+                and not record.promise.off_ms
+            ):
                 command = f"{CONFIRM} {name}"
                 said = say("promise.unproven", node=name, promise=describe(record.promise), command=command)
                 yield Awaited(code="unproven", said=said, command=command)
@@ -365,8 +381,6 @@ class WaitingFor(ManagerPart):
             said = say("manager.takeover-soon", node=name, seconds=-(-(until - now) // SECOND), command=command)
         return Awaited(code="takeover", said=said, command=command)
 
-    # ---- what runs on without the cluster ---------------------------------------------------------------------------
-
     def _of_holding_nodes(self) -> Iterator[Awaited]:
         state = self._cluster.state
         for name, presence in state.presences.items():
@@ -378,17 +392,18 @@ class WaitingFor(ManagerPart):
                 continue
             command = f"{CONFIRM} {name}"
             yield Awaited(
-                code="left", said=say("manager.left-holding", node=name, services=services, command=command), command=command
+                code="left",
+                said=say("manager.left-holding", node=name, services=services, command=command),
+                command=command,
             )
-
-
-    # ---- what runs, and cannot join ---------------------------------------------------------------------------------
 
     def _of_outsiders(self) -> Iterator[Awaited]:
         """Nodes that have left or were fenced, and run the cluster's software again."""
         for name, presence in self._cluster.state.presences.items():
             if settled_by(presence) is not None and (sign := self._signs.of(name)) is not None:
-                yield Awaited(code="outside", said=say("manager.alive-outside", node=name, sign=sign.said, remedy=sign.remedy))
+                yield Awaited(
+                    code="outside", said=say("manager.alive-outside", node=name, sign=sign.said, remedy=sign.remedy)
+                )
 
 
 def _key(waiting: Awaited) -> str:

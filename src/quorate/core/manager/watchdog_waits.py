@@ -45,7 +45,9 @@ class WatchdogWaits(ManagerPart):
         self._records = records
         self._arbitration = arbitration
         self.view: group.View | None = None
-        self.left_at: dict[int, int] = {}  # by node id: when its manager left the view or, if that was later, its engine
+        self.left_at: dict[
+            int, int
+        ] = {}  # by node id: when its manager left the view or, if that was later, its engine
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
         assert isinstance(event, group.ViewChanged)
@@ -62,7 +64,11 @@ class WatchdogWaits(ManagerPart):
     def expiries(self, rights: ev.Rights, now: int) -> tuple[Expiry, ...]:
         """Return the expiry of each lost node for which waiting proves that it runs nothing."""
         lost_nodes = self._arbitration.facts.lost
-        if not lost_nodes or not self._records.is_in_use or not (rights.quorate and rights.fence and self._knows_all_promises(now)):
+        if (
+            not lost_nodes
+            or not self._records.is_in_use
+            or not (rights.quorate and rights.fence and self._knows_all_promises(now))
+        ):
             return ()
         cluster, expiries = self._cluster, []
         for lost in lost_nodes:
@@ -72,7 +78,13 @@ class WatchdogWaits(ManagerPart):
                 continue
             if (renewed_until := self._renewed_until(lost.name, promise, lost_at)) is not None:
                 duration_ms = wait_ms(promise.off_ms, cluster.timing.drift_ppm)
-                expiries.append(Expiry(lost.name, duration_ms, waits.lapse_until(renewed_until, self._arbitration.granted_at, duration_ms)))
+                expiries.append(
+                    Expiry(
+                        lost.name,
+                        duration_ms,
+                        waits.lapse_until(renewed_until, self._arbitration.granted_at, duration_ms),
+                    )
+                )
         return tuple(expiries)
 
     def unproven(self, expiries: Sequence[Expiry]) -> tuple[str, ...]:
@@ -82,10 +94,16 @@ class WatchdogWaits(ManagerPart):
         cluster, options = self._cluster, self._cluster.options
         if options.stonith_enabled or not cluster.configuration.self_fences or cluster.electorate.shares_quorum:
             return ()
-        is_accepted = options.two_nodes_without_defence == ACCEPTED and rests_on_fencing(cluster.configuration, options.policy)
+        is_accepted = options.two_nodes_without_defence == ACCEPTED and rests_on_fencing(
+            cluster.configuration, options.policy
+        )
         expiring = {expiry.node for expiry in expiries}
         lost = (node.name for node in self._arbitration.facts.lost if node.name not in expiring)
-        return tuple(name for name in lost if not is_accepted or (self._records.promise_of(name).off_ms and options.policy != "ignore"))
+        return tuple(
+            name
+            for name in lost
+            if not is_accepted or (self._records.promise_of(name).off_ms and options.policy != "ignore")
+        )
 
     def presumed_off(self, expiries: Sequence[Expiry], unproven: Sequence[str]) -> tuple[str, ...] | None:
         """Return the lost nodes that are taken for off without proof, or None if no node of this cluster self-fences.
@@ -110,7 +128,9 @@ class WatchdogWaits(ManagerPart):
         cluster = self._cluster
         online = {name: presence for name, presence in cluster.state.presences.items() if presence is Presence.ONLINE}
         standing = self._arbitration.standing(now)
-        facts = QuorumFacts(presences=online, seen_all=True, synced=True, writable=True, policy="stop", standing=standing)
+        facts = QuorumFacts(
+            presences=online, seen_all=True, synced=True, writable=True, policy="stop", standing=standing
+        )
         return not cluster.electorate.shares_quorum and is_quorate(cluster.electorate, facts)[0]
 
     def _renewed_until(self, node: str, promise: Promise, lost_at: int) -> int | None:

@@ -60,7 +60,13 @@ def cause_of(seen: LinkEvidence) -> LinkCause:
     if seen.peer_macs is not None and len(seen.peer_macs) > seen.cards:
         return LinkCause.PEER_ADDRESS_TWICE
     if seen.is_heard:
-        return LinkCause.ONE_WAY_BLOCKED if seen.echo else LinkCause.ONE_WAY_LOSS if seen.echo is False else LinkCause.UNKNOWN
+        return (
+            LinkCause.ONE_WAY_BLOCKED
+            if seen.echo
+            else LinkCause.ONE_WAY_LOSS
+            if seen.echo is False
+            else LinkCause.UNKNOWN
+        )
     if seen.echo or seen.peer_macs:
         return LinkCause.BLOCKED
     if seen.echo is None and seen.peer_macs is None:

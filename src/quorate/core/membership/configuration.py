@@ -229,7 +229,6 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
         return 3 * self.token_ns
 
 
-# ---- from the agreed settings ----------------------------------------------------------------------------------------
 # What an embedded engine works by, made of what the cluster agreed on.
 # A node knows itself by its id: it may get another name while it runs, but no other id, and its cluster no other name, for every packet
 # carries both.
@@ -265,7 +264,12 @@ def changed(present: EngineConfiguration, agreed: Agreed) -> EngineConfiguration
         )
     made = configuration_of(agreed, present.node)
     here = msgspec.structs.replace(
-        present, nodes=made.nodes, links=made.links, fragment_large_bytes=made.fragment_large_bytes, pace_ms=0, leaving=()
+        present,
+        nodes=made.nodes,
+        links=made.links,
+        fragment_large_bytes=made.fragment_large_bytes,
+        pace_ms=0,
+        leaving=(),
     )
     is_same = here == present and (made.epoch, made.essentials) == (present.epoch, present.essentials)
     return present if is_same else msgspec.structs.replace(here, agreed=agreed)

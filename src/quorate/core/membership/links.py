@@ -155,7 +155,9 @@ class FailureDetector:
         link.received += 1
         link.flaps_before = link.flaps
         if link.steadiness is not None:
-            link.steadiness.heard(now - link.heard_at, self._configuration.token_min_ns, self._configuration.token_ns, now)
+            link.steadiness.heard(
+                now - link.heard_at, self._configuration.token_min_ns, self._configuration.token_ns, now
+            )
         if not link.up:
             if is_beat and self._proves(link, now):
                 link.up, link.up_since = True, now
@@ -206,7 +208,9 @@ class FailureDetector:
                 if link.up and now - link.heard_at >= self._configuration.token_ns:
                     turns.append(self._lose(peer, link, "no heartbeat within the token time-out", now))
             if self._is_silent(peer, wait, now):
-                silence = min(wait, now - max(link.heard_at for link in peer.links.values()))  # less where a cable has no carrier
+                silence = min(
+                    wait, now - max(link.heard_at for link in peer.links.values())
+                )  # less where a cable has no carrier
                 cause = f"silent for {silence // MILLISECOND} ms, as are all links to the peer"
                 turns += [self._lose(peer, link, cause, now) for link in peer.links.values() if link.up]
             self._refresh(peer)
@@ -217,7 +221,11 @@ class FailureDetector:
     def give_up(self, node: NodeId, now: int) -> list[LinkTurn]:
         """A peer that is heard, but to which nothing can be said. Its links must prove themselves as after a loss."""
         peer = self.peers[node]
-        turns = [self._lose(peer, link, "heard, but messages do not get through", now) for link in peer.links.values() if link.up]
+        turns = [
+            self._lose(peer, link, "heard, but messages do not get through", now)
+            for link in peer.links.values()
+            if link.up
+        ]
         self._refresh(peer)
         return turns
 
@@ -227,8 +235,6 @@ class FailureDetector:
         link.flaps = link.flaps_before + 1
         self._take_down(link, now)
         return LinkTurn(peer.node, link.link.name, False, cause)
-
-    # ---- the token that adapts ------------------------------------------------------------------------------------
 
     @property
     def own_wait_ns(self) -> int:
@@ -327,7 +333,11 @@ class FailureDetector:
         the peer's release cannot put parts together."""
         peer = self.peers[node]
         path = peer.links.get(link_name)
-        if path is None or peer.speaks is None or min(peer.speaks[1], self._configuration.speaks[1]) < wire.LARGE_BLOCKS_SINCE:
+        if (
+            path is None
+            or peer.speaks is None
+            or min(peer.speaks[1], self._configuration.speaks[1]) < wire.LARGE_BLOCKS_SINCE
+        ):
             return 0
         return path.mtu.datagram_bytes
 

@@ -186,7 +186,6 @@ def _reports_the_same(former: Beat, beat: Beat) -> bool:
     return (former.alike, former.rows, former.alike_since) == (beat.alike, beat.rows, beat.alike_since)
 
 
-# ---- the choice of members -------------------------------------------------------------------------------------------
 # Who belongs together: the members of a view among nodes that hear each other both ways.
 # Decided here: from what every node says about its hearing, the one group that this node wants to be in. The choice is the same on every
 # node that knows the same: the best clique, then the best of those who remain, and so on. Votes and rights are core/quorum's.

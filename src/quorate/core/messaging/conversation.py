@@ -80,7 +80,9 @@ class Conversation:
         self.manager = 0
         self._agreed: list[wire.ViewKey] = []  # rounds answered since the view began
         self.since = 0  # counter of the view with which this node's stay with its companions began
-        self.renewers: set[int] = set()  # peers that have been in every view with this node since it had a manager; membership only
+        self.renewers: set[int] = (
+            set()
+        )  # peers that have been in every view with this node since it had a manager; membership only
         self.frozen = True
         self.is_narrow = False
         self.pending: wire.Install | None = None
@@ -93,7 +95,9 @@ class Conversation:
         self._resend_seen = (0, 0)
         self._told_room: int | None = None
         self._accepted_since_told = 0
-        self._stuck: dict[int, tuple[tuple[int, bool], int]] = {}  # by member: how far it is, whether by a slow line, and since when
+        self._stuck: dict[
+            int, tuple[tuple[int, bool], int]
+        ] = {}  # by member: how far it is, whether by a slow line, and since when
         self.counters = {"delivered": 0, "views": 0, "lost": 0, "resent": 0, "repaired": 0}
 
     def adopt(self, configuration: EngineConfiguration) -> None:
@@ -127,8 +131,6 @@ class Conversation:
         is_clean = self._lost_at is None or now >= self._lost_at + CLEAN_TOKENS * self._configuration.token_ns
         has_them = self.log.version >= wire.LARGE_BLOCKS_SINCE and is_clean and not self.is_narrow
         return self._configuration.fragment_large_bytes if has_them else 0
-
-    # ---- the manager --------------------------------------------------------------------------------------------
 
     def join(self, incarnation: int) -> None:
         manager = (incarnation & wire.RUN_MASK) or 1
@@ -184,8 +186,6 @@ class Conversation:
             self._accepted_since_told = 0
             self._outbox.to_manager(group.FlowControl(room_bytes=room))
 
-    # ---- between views ------------------------------------------------------------------------------------------
-
     def freeze(self) -> None:
         """Nothing more happens in this view until `complete`; what an unfinished `prepare` fetched stays."""
         self.frozen = True
@@ -214,7 +214,9 @@ class Conversation:
         alive = set(self.view.runs.items()) if self.view else set()
         newest = self._configuration.speaks[1]
         own_marks = packed_marks(marks, alive)
-        return wire.StatePacket(round_key, self._run, self.key, log.received, beyond, own_marks, self.manager, before, newest)
+        return wire.StatePacket(
+            round_key, self._run, self.key, log.received, beyond, own_marks, self.manager, before, newest
+        )
 
     def _run_of(self, node: int) -> int:
         assert self.view is not None
@@ -341,8 +343,6 @@ class Conversation:
             )
         )
 
-    # ---- in a view: packets -------------------------------------------------------------------------------------
-
     def on_submitted(self, peer: NodeId, packet: wire.Submitted, now: int) -> None:
         if self.frozen or self.sequencer is None or packet.view != self.key:
             return
@@ -447,8 +447,6 @@ class Conversation:
         if start < len(blocks):
             packets.append((first + start, tuple(blocks[start:])))
         return packets
-
-    # ---- in a view: what is due at the end of each event ----------------------------------------------------------
 
     def flush(self, now: int) -> None:
         """Sends, numbers and delivers all that may be; arms the timer that repairs losses."""
@@ -594,8 +592,6 @@ class Conversation:
         """Tells the coordinator that its view is installed here."""
         if self.view is not None and not self.frozen and self.sequencer is None:
             self._outbox.control((NodeId(self.key[1]),), wire.Ack(self.key, self.log.received, ()), self.version)
-
-    # ---- repair -------------------------------------------------------------------------------------------------
 
     def _may_need_repair(self) -> bool:
         if self.pending is not None:

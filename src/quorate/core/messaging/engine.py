@@ -164,8 +164,6 @@ class HeartbeatEngine:
             case _:
                 assert_never(event)
 
-    # ---- life ---------------------------------------------------------------------------------------------------
-
     def _on_started(self, event: Started, now: int) -> None:
         self._started = True
         self._last_now = now
@@ -198,8 +196,6 @@ class HeartbeatEngine:
             self._beat_wanted = True
             self._outbox.report("paused", gap_ms=gap // MILLISECOND)
             self._tell_diagnosis("paused", None, None, {"gap_ms": str(gap // MILLISECOND)})
-
-    # ---- timers and beats ---------------------------------------------------------------------------------------
 
     def _on_timer(self, name: str, now: int) -> None:
         self._outbox.timer_fired(name)
@@ -241,7 +237,9 @@ class HeartbeatEngine:
         """How long the token is now, if it adapts."""
         if self.configuration.token_min_ms and self.detector.wait_ns != self._wait_told:
             self._wait_told = self.detector.wait_ns
-            self._outbox.report("silence-allowed", wait_ms=self._wait_told // MILLISECOND, token_ms=self.configuration.token_ms)
+            self._outbox.report(
+                "silence-allowed", wait_ms=self._wait_told // MILLISECOND, token_ms=self.configuration.token_ms
+            )
 
     def _arm_detection(self, now: int) -> None:
         """A timer of its own only if silence would be a token long before the next beat."""
@@ -302,7 +300,9 @@ class HeartbeatEngine:
 
     def _link_flags(self, link: LinkConfiguration, heard: tuple[NodeId, ...]) -> int:
         missed = max((self.detector.peers[peer].links[link.name].large_lost for peer in heard), default=0)
-        return link.method << wire.METHOD_SHIFT | (wire.FLAG_LARGE_LOST if missed >= mtu_probes.LARGE_BEATS_TO_SUSPECT else 0)
+        return link.method << wire.METHOD_SHIFT | (
+            wire.FLAG_LARGE_LOST if missed >= mtu_probes.LARGE_BEATS_TO_SUSPECT else 0
+        )
 
     def _flags(self) -> int:
         conversation = self._conversation
@@ -330,8 +330,6 @@ class HeartbeatEngine:
             if heard is not None and heard.stamp and heard.stamp_at >= now - self.configuration.token_ns:
                 echoes.append((int(node), heard.stamp, (now - heard.stamp_at) // 1000))
         return tuple(echoes)
-
-    # ---- packets ------------------------------------------------------------------------------------------------
 
     def _on_packet(self, event: PacketReceived, now: int) -> None:
         peer, packet = event.peer, event.packet
@@ -411,7 +409,10 @@ class HeartbeatEngine:
         self._changes.on_confirmed(peer, beat.view)
         self._conversation.on_beat(peer, beat, now)
         changed = self._neighbourhood.on_beat(peer, beat, now)
-        if beat.flags & wire.FLAG_STARTING and now - self._beat_at.get(link.link.number, 0) >= self.configuration.beat_fast_ns // 2:
+        if (
+            beat.flags & wire.FLAG_STARTING
+            and now - self._beat_at.get(link.link.number, 0) >= self.configuration.beat_fast_ns // 2
+        ):
             self._send_beat(link.link, (peer,), now)
         self._consider_wanted |= changed and not turned
 
@@ -447,8 +448,6 @@ class HeartbeatEngine:
                 self._neighbourhood.forget(turn.peer)
                 self._changes.on_peer_lost(turn.peer)
         self._beat_wanted = self._consider_wanted = True
-
-    # ---- the manager --------------------------------------------------------------------------------------------
 
     def _on_request(self, request: group.EngineRequest, now: int) -> None:
         match request:
@@ -498,8 +497,6 @@ class HeartbeatEngine:
             rtt_us=link.rtt_us,
         )
 
-    # ---- settings -----------------------------------------------------------------------------------------------
-
     def _reconfigure(self, agreed: Agreed, now: int) -> None:
         problem = ""
         former = self._changeover.target
@@ -512,7 +509,9 @@ class HeartbeatEngine:
                 self._agreed = agreed
                 if target != former:
                     self._changeover.begin(target, now)
-                    self._outbox.report("settings", epoch=target.epoch, token_ms=target.token_ms, nodes=len(target.nodes))
+                    self._outbox.report(
+                        "settings", epoch=target.epoch, token_ms=target.token_ms, nodes=len(target.nodes)
+                    )
                     self._adopt(now)
                     self._tick(now)
         self._outbox.to_manager(group.Reconfigured(epoch=self._changeover.target.epoch, problem=problem))
@@ -520,7 +519,11 @@ class HeartbeatEngine:
     def _tell_settings(self, peer: NodeId, now: int) -> None:
         """To one that comes back with older ones. Members of the view have them from their managers."""
         view = self._conversation.view
-        if self._agreed is None or (view is not None and peer in view.nodes) or now < self._settings_told.get(peer, 0) + TEACH_NS:
+        if (
+            self._agreed is None
+            or (view is not None and peer in view.nodes)
+            or now < self._settings_told.get(peer, 0) + TEACH_NS
+        ):
             return
         self._settings_told[peer] = now
         data = zlib.compress(self._agreed.text.encode())
@@ -545,7 +548,9 @@ class HeartbeatEngine:
         if changeover.proceed(late, self._changes.in_use(), now) or is_other:
             self._adopt(now)
         if changeover.is_late(now):
-            self._outbox.report("settings-late", epoch=changeover.target.epoch, nodes=" ".join(str(node) for node in late))
+            self._outbox.report(
+                "settings-late", epoch=changeover.target.epoch, nodes=" ".join(str(node) for node in late)
+            )
 
     def _holds_up(self, peer: Peer) -> bool:
         """Whether it is heard, and would be lost if the former settings ended here."""
@@ -570,12 +575,12 @@ class HeartbeatEngine:
         self._probes.adopt(present)
         if self._changeover.changes_nodes:
             self._changes.stay_together(now + TOGETHER_NS)
-        elif {node.id for node in former.nodes} != {node.id for node in present.nodes} or former.leaving != present.leaving:
+        elif {node.id for node in former.nodes} != {
+            node.id for node in present.nodes
+        } or former.leaving != present.leaving:
             self._changes.stay_together(now + present.token_ns)
         if turns:
             self._on_turns(turns, now)
-
-    # ---- diagnoses ----------------------------------------------------------------------------------------------
 
     def _diagnose_links(self, now: int) -> None:
         limit = 2 * self.configuration.token_ns

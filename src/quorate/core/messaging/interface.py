@@ -19,7 +19,6 @@ from quorate.core.engine import ToManager as ToManager
 from quorate.model.engine import wire
 from quorate.model.ids import NodeId
 
-# ---- events ----------------------------------------------------------------------------------------------------------
 # What the embedded engine accepts. The driver (host or simulator) makes these; `now` comes beside each.
 #
 # The driver's duties:
@@ -90,9 +89,6 @@ Event = Union[
 ]
 
 
-# ---- effects ---------------------------------------------------------------------------------------------------------
-
-
 class Priority(IntEnum):
     """Order on a slow link; lower goes first."""
 
@@ -147,5 +143,10 @@ def in_runs(wanted: Iterable[Effect]) -> Iterator[list[SendPacket] | Local]:
 def _go_together(one: SendPacket, other: SendPacket) -> bool:
     if isinstance(one.packet, wire.MtuProbe):
         return False  # virtual interfaces pass a run of datagrams whatever their size, which would mislead a probe
-    same_way = (one.link, one.peers, one.priority, one.datagram_bytes) == (other.link, other.peers, other.priority, other.datagram_bytes)
+    same_way = (one.link, one.peers, one.priority, one.datagram_bytes) == (
+        other.link,
+        other.peers,
+        other.priority,
+        other.datagram_bytes,
+    )
     return same_way and type(one.packet) is type(other.packet)  # a shared link takes some kinds to all of its nodes

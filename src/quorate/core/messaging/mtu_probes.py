@@ -59,7 +59,10 @@ class MtuProbes:
                 if not path.mtu.rounds_left:
                     continue
                 path.mtu.rounds_left -= 1
-                for size in (path.link.mtu_bytes, *SMALLER_SIZES):  # the largest first, because a full queue drops the last
+                for size in (
+                    path.link.mtu_bytes,
+                    *SMALLER_SIZES,
+                ):  # the largest first, because a full queue drops the last
                     self._outbox.send(name, (node,), _probe(path.mtu.search, size), Priority.CONTROL)
                 self._outbox.set_timer(TIMER, now + self._configuration.retry_ns)
 

@@ -152,7 +152,6 @@ class Sequencer:
         return tuple(member for member, received in self.acked.items() if received < self.top)
 
 
-# ---- submissions -----------------------------------------------------------------------------------------------------
 # What the manager asked to send, until its fate is known.
 # Decided here: numbering of submissions, cutting into blocks, when to wait for company (few packets under way: send at once; else fill
 # blocks), what is resent, what is lost at a view change. A submission leaves the queue when this node delivers it or when its fate is
@@ -185,8 +184,6 @@ class SubmissionQueue:
         self._stream = 0
         self.queued_bytes = 0
 
-    # ---- the manager's side -------------------------------------------------------------------------------------
-
     def add(self, token: int, payload: bytes, bulk: bool) -> None:
         self._last_number += 1
         self._waiting.append(_Submission(self._last_number, token, payload, bulk))
@@ -208,8 +205,6 @@ class SubmissionQueue:
         self._waiting.clear()
         self._offset = 0
         return tokens
-
-    # ---- the order's side ---------------------------------------------------------------------------------------
 
     def begin_view(self, mark: int) -> list[int]:
         """Everything not delivered starts anew, except what the merged mark says somebody may have delivered: those
@@ -233,7 +228,9 @@ class SubmissionQueue:
         self._waiting = kept
         return lost
 
-    def next_block(self, fragment_bytes: int, must_be_full: bool, large_bytes: int = 0) -> tuple[int, wire.Block, bool] | None:
+    def next_block(
+        self, fragment_bytes: int, must_be_full: bool, large_bytes: int = 0
+    ) -> tuple[int, wire.Block, bool] | None:
         """Forms and counts as outstanding the next block, if there is one (and it is full, when it must be). `large_bytes`: of a message
         that does not fit into an ordinary block; 0 means the same."""
         if self._controls:

@@ -109,8 +109,6 @@ class Outbox:
         effects, self._effects = self._effects, []
         return effects
 
-    # ---- packets ------------------------------------------------------------------------------------------------
-
     def send(
         self, link: str, peers: tuple[NodeId, ...], packet: wire.Packet, priority: Priority, version: int | None = None
     ) -> None:
@@ -137,7 +135,9 @@ class Outbox:
         if not sizes or wire.measures_mtu(sending.packet):
             return [sending]
         packet_bytes = wire.sealed_bytes(sending.packet)
-        copies = [replace(sending, peers=(peer,), datagram_bytes=size) for peer, size in sizes.items() if size < packet_bytes]
+        copies = [
+            replace(sending, peers=(peer,), datagram_bytes=size) for peer, size in sizes.items() if size < packet_bytes
+        ]
         others = tuple(peer for peer in sending.peers if sizes.get(peer, packet_bytes) >= packet_bytes)
         return [replace(sending, peers=others), *copies] if others else copies
 
@@ -199,8 +199,6 @@ class Outbox:
         for name, way in self._detector.peers[peer].links.items():
             if not way.link.is_slow:
                 self.send(name, (peer,), packet, priority, version)
-
-    # ---- everything else ----------------------------------------------------------------------------------------
 
     def to_manager(self, event: group.EngineEvent) -> None:
         self._effects.append(ToManager(event))

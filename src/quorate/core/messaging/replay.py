@@ -126,7 +126,9 @@ class Gatekeeper:
             return _DELIVER if packet.is_of_mtu_probe else _DROP
         return _DELIVER
 
-    def _from_stranger(self, state: _Peer, incarnation: int, packet: wire.Packet, now: int, nonce: int) -> PacketVerdict:
+    def _from_stranger(
+        self, state: _Peer, incarnation: int, packet: wire.Packet, now: int, nonce: int
+    ) -> PacketVerdict:
         candidate = state.candidates.get(incarnation)
         if isinstance(packet, wire.ChallengeAnswer):
             if packet.is_of_mtu_probe:

@@ -112,8 +112,6 @@ class ViewChanges:
     def saw_counter(self, counter: int) -> None:
         self.counter = max(self.counter, counter)
 
-    # ---- deciding -----------------------------------------------------------------------------------------------
-
     def consider(self, now: int) -> None:
         """Looks whether a view change is due and whether it is this node's to propose."""
         self._reserve_counter(COUNTERS_RESERVED // 2)
@@ -228,8 +226,6 @@ class ViewChanges:
         self._hurry = True
         self._outbox.set_timer("round", now + 1)
 
-    # ---- the candidate ------------------------------------------------------------------------------------------
-
     def _propose(self, now: int) -> None:
         members = self._members()
         self.counter = max(self.counter, self.promised[0], self._conversation.key[0]) + 1
@@ -308,8 +304,6 @@ class ViewChanges:
             if not self._announcement.unconfirmed:
                 self._announcement = None
 
-    # ---- the member ---------------------------------------------------------------------------------------------
-
     def on_propose(self, peer: NodeId, packet: wire.Propose, now: int) -> None:
         self.saw_counter(packet.round[0])
         if packet.round == self._conversation.key:
@@ -383,8 +377,6 @@ class ViewChanges:
         if is_new or (self._stored_early and not margin):
             self._stored_early = margin > 0
             self._outbox.store_counter(self._stored, is_used=not margin)
-
-    # ---- our own pause ------------------------------------------------------------------------------------------
 
     def on_stall(self, gap: int, now: int) -> None:
         """React to a stall: this node did nothing for `gap`, more than half a token, so others may have lost it. Beyond a token they

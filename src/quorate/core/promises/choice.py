@@ -52,7 +52,9 @@ class Timing(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def arbiter_wait_ms(self) -> int:
         """How long a partition keeps its services while it waits for an arbiter's first answer."""
-        return 2 * max((arbiter.timeout_ms for arbiter in self.arbiters if arbiter.nature is not Nature.POSTPONE), default=0)
+        return 2 * max(
+            (arbiter.timeout_ms for arbiter in self.arbiters if arbiter.nature is not Nature.POSTPONE), default=0
+        )
 
     @property
     def shortest_off_ms(self) -> int:
@@ -110,10 +112,14 @@ def promise_before_quorum_loss(cib: Cib, options: ClusterOptions, timing: Timing
         return usual
     if usual.resets_when_idle:
         return Promise(reason="maintenance")
-    return msgspec.structs.replace(usual, off_ms=max(usual.off_ms, _clean_stop_off_ms(cib, timing)), reason="others-shut-down")
+    return msgspec.structs.replace(
+        usual, off_ms=max(usual.off_ms, _clean_stop_off_ms(cib, timing)), reason="others-shut-down"
+    )
 
 
-def assumed_promise(cib: Cib, options: ClusterOptions, timing: Timing, node: str, *, is_unarmed: bool = False) -> Promise:
+def assumed_promise(
+    cib: Cib, options: ClusterOptions, timing: Timing, node: str, *, is_unarmed: bool = False
+) -> Promise:
     """Return what a node is taken to promise if it has stated nothing. Releases without promises keep this time, and wait for it.
 
     Such a node has to notice its loss, wait for its arbiter and stop its services. If its manager hangs, the watchdog resets it."""
@@ -122,7 +128,13 @@ def assumed_promise(cib: Cib, options: ClusterOptions, timing: Timing, node: str
     reason = reason_for_nothing(cib, options, timing, node)
     if reason:
         return Promise(reason="no-watchdog" if is_unarmed and reason == "no-feeder" else reason)
-    off_ms = _DETECTION_TOKENS * timing.token_ms + timing.arbiter_wait_ms + stop_limit_ms(cib) + timing.stall_ms + timing.watchdog_ms
+    off_ms = (
+        _DETECTION_TOKENS * timing.token_ms
+        + timing.arbiter_wait_ms
+        + stop_limit_ms(cib)
+        + timing.stall_ms
+        + timing.watchdog_ms
+    )
     if _fences_by_watchdog(options, timing):
         off_ms = min(off_ms, off_ms_within(options.watchdog_wait_ms, timing.drift_ppm))
     return _promise(max(off_ms, timing.shortest_off_ms), "assumed", options, timing)

@@ -16,5 +16,7 @@ def needs_quorum(meta: Mapping[str, str]) -> bool:
 def covered_services(cib: Cib, starts: Iterable[ActionRequest]) -> Iterator[str]:
     """Yield the covered ones of the resources that these requests have started. `requires` may have been raised since."""
     for request in starts:
-        if request.agent_class != "stonith" and (needs_quorum(request.meta) or not start_rights.requires_nothing(cib, request.resource)):
+        if request.agent_class != "stonith" and (
+            needs_quorum(request.meta) or not start_rights.requires_nothing(cib, request.resource)
+        ):
             yield request.resource

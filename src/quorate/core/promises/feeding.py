@@ -41,7 +41,9 @@ def last_renewal(terms: FeederTerms, renewals: Renewals, now: int) -> int:
 
 def _majority_since(rule: VoteRule, answered: Mapping[int, int]) -> int:
     voters = [(answered.get(node, 0), votes, node) for node, votes in rule.votes]
-    grants = [(min(at, answered.get(holder, 0)), votes, 0) for at, votes, holder in rule.grants]  # the holder may be cut off since
+    grants = [
+        (min(at, answered.get(holder, 0)), votes, 0) for at, votes, holder in rule.grants
+    ]  # the holder may be cut off since
     expected = sum(votes for _, votes in rule.votes)
     total = of_nodes = 0
     has_tie_breaker = False
@@ -82,11 +84,17 @@ class Enforcer:
         self._terms = terms
         renewed_at = max(self.renewed_at, last_renewal(terms, renewals, now))
         if renewed_at > self.renewed_at > 0 and self._was_serving and self.report.enforced.off_ms:
-            gap_ms = (now - self._counted_from(terms)) // SECOND * 1_000  # in whole seconds, so that the report seldom changes
+            gap_ms = (
+                (now - self._counted_from(terms)) // SECOND * 1_000
+            )  # in whole seconds, so that the report seldom changes
             self.report = msgspec.structs.replace(self.report, longest_gap_ms=max(self.report.longest_gap_ms, gap_ms))
         self.renewed_at, self._was_serving = renewed_at, terms.is_serving
         is_fresh = now <= renewed_at + terms.fresh_ms * MILLISECOND
-        return terms.requested if is_fresh or not terms.is_serving or terms.requested == self.report.requested else terms.owed
+        return (
+            terms.requested
+            if is_fresh or not terms.is_serving or terms.requested == self.report.requested
+            else terms.owed
+        )
 
     def enforce(self, promise: Promise, reset_ms: int, problem: str = "", *, is_pending: bool = False) -> None:
         """Enforce the promise as far as the watchdog allows. `reset_ms` and `problem` are as in `FeederReport`.
@@ -97,9 +105,13 @@ class Enforcer:
         kept = terms.owed if terms.needs_watchdog and not reset_ms else promise
         enforced = NOTHING
         if kept.off_ms:
-            enforced = msgspec.structs.replace(kept, off_ms=max(kept.off_ms, terms.fresh_ms + reset_ms), has_watchdog=bool(reset_ms))
+            enforced = msgspec.structs.replace(
+                kept, off_ms=max(kept.off_ms, terms.fresh_ms + reset_ms), has_watchdog=bool(reset_ms)
+            )
         answered = NOTHING if is_pending else promise
-        self.report = msgspec.structs.replace(self.report, requested=answered, enforced=enforced, reset_ms=reset_ms, problem=problem)
+        self.report = msgspec.structs.replace(
+            self.report, requested=answered, enforced=enforced, reset_ms=reset_ms, problem=problem
+        )
 
     @property
     def deadline(self) -> int | None:

@@ -12,7 +12,9 @@ from quorate.model.promises import NOTHING, Promise, PromiseRecord
 
 FORMAT = 1  # docs/upgrade.md, "What is stored"
 
-Term = tuple[int, int]  # when a partition had quorum: the number of the last majority's epoch, and the token of the grant that it needed
+Term = tuple[
+    int, int
+]  # when a partition had quorum: the number of the last majority's epoch, and the token of the grant that it needed
 
 
 class PromiseTable(msgspec.Struct, kw_only=True):
@@ -20,8 +22,12 @@ class PromiseTable(msgspec.Struct, kw_only=True):
 
     format: int = FORMAT
     records: dict[str, PromiseRecord] = msgspec.field(default_factory=dict)
-    expired: dict[str, Term] = msgspec.field(default_factory=dict)  # in which term each node was last taken for off by its promise
-    trusted_lineage: int = 0  # the highest with which this node may acquire a grant: a majority's, or one that the arbiters confirmed
+    expired: dict[str, Term] = msgspec.field(
+        default_factory=dict
+    )  # in which term each node was last taken for off by its promise
+    trusted_lineage: int = (
+        0  # the highest with which this node may acquire a grant: a majority's, or one that the arbiters confirmed
+    )
     owed: Promise = NOTHING  # the strongest promise of this node on which another node may still count
     is_stated: bool = False  # this node has stated `owed`, so it is not released by a change of the options alone
 

@@ -49,7 +49,9 @@ def electorate_of(agreed: Agreed) -> Electorate:
 
 def _of_the_seated(agreed: Agreed, seated: Sequence[ConfiguredNode]) -> Quorum:
     """Two that wait for a third have the options of a cluster of two."""
-    is_pair = len(seated) == 2 and not agreed.quorum.auto_tie_breaker and not any(each.weight for each in agreed.arbiters)
+    is_pair = (
+        len(seated) == 2 and not agreed.quorum.auto_tie_breaker and not any(each.weight for each in agreed.arbiters)
+    )
     waits = is_pair or (agreed.quorum.wait_for_all and len(seated) > 1)
     return msgspec.structs.replace(agreed.quorum, two_node=is_pair, wait_for_all=waits)
 
@@ -87,9 +89,6 @@ def leaving_arbiters(agreed: Agreed) -> frozenset[str]:
     if former is None:
         return frozenset()
     return frozenset(each.name for each in former.arbiters if not any(each.is_as(other) for other in agreed.arbiters))
-
-
-# ---- steps ------------------------------------------------------------------------------------------------------------
 
 
 def begun(present: Agreed, following: Agreed) -> Agreed:
@@ -141,9 +140,6 @@ def objection(present: Agreed | None, following: Agreed) -> Said:
     return ""
 
 
-# ---- as an entry of the log -------------------------------------------------------------------------------------------
-
-
 def settings_xml(text: str) -> bytes:
     holder = etree.Element("cluster_property_set", {"id": SET})
     etree.SubElement(holder, "nvpair", {"id": f"{SET}-agreed", "name": NAME, "value": text})
@@ -152,9 +148,16 @@ def settings_xml(text: str) -> bytes:
 
 def change(agreed: Agreed, *, request: str, node: str, at: int, client: str, user: str = "") -> entries.Change:
     return entries.Change(
-        request=request, origin=node, client=client, user=user, kind="modify", section="crm_config",
-        xml=b"<crm_config>" + settings_xml(agreed.text) + b"</crm_config>", allow_create=True, at=at,
-    )  # fmt: skip
+        request=request,
+        origin=node,
+        client=client,
+        user=user,
+        kind="modify",
+        section="crm_config",
+        xml=b"<crm_config>" + settings_xml(agreed.text) + b"</crm_config>",
+        allow_create=True,
+        at=at,
+    )
 
 
 def proposed(xml: bytes | None) -> Agreed | None:
@@ -167,7 +170,6 @@ def proposed(xml: bytes | None) -> Agreed | None:
     return Agreed.parse(text) if text else None
 
 
-# ---- before anything is agreed ---------------------------------------------------------------------------------------
 # Who counts by the files, while the nodes have not agreed on settings yet.
 # Each node then counts by its own quorate.toml. Two that differ in the cluster's name, nodes, votes, quorum options or arbiters may both
 # find a majority, so together they have no right that rests on one. Links and times give no right, and may differ. Who has met such a
@@ -187,14 +189,23 @@ def gathered(hellos: Mapping[str, Hello]) -> Counts:
     """What each member of a view counts votes by, and what the members heard of other nodes before. It is taken from the hellos, so it is
     equal on all members."""
     return tuple(
-        sorted({pair for name, hello in hellos.items() for pair in hello.counts if pair[0] == name or pair[0] not in hellos})
+        sorted(
+            {
+                pair
+                for name, hello in hellos.items()
+                for pair in hello.counts
+                if pair[0] == name or pair[0] not in hellos
+            }
+        )
     )
 
 
 def differing(counts: Counts, members: Iterable[str], presences: Mapping[str, Presence]) -> Counts:
     """Every node's word, if they are not all the same; nothing when they are. Who is off counts by nothing."""
     here = set(members)
-    acting = tuple(pair for pair in counts if pair[0] in here or not writes_no_more(presences.get(pair[0], Presence.UNSEEN)))
+    acting = tuple(
+        pair for pair in counts if pair[0] in here or not writes_no_more(presences.get(pair[0], Presence.UNSEEN))
+    )
     return acting if len({text for _, text in acting}) > 1 else ()
 
 

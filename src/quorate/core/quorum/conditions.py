@@ -66,7 +66,6 @@ def writes_no_more(presence: Presence) -> bool:
     return settled_by(presence) is not None or presence is Presence.HOLDING
 
 
-# ---- stop times ------------------------------------------------------------------------------------------------------
 # How long the stops of a node may take by the configuration.
 
 STOP_MS_DEFAULT = 20_000  # Pacemaker's default for an operation without a timeout

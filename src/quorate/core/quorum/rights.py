@@ -33,7 +33,6 @@ import msgspec
 from quorate.core.events import Rights
 from quorate.core.quorum.conditions import Presence, blocks_takeover
 
-# ---- what arbiters have said -----------------------------------------------------------------------------------------
 # What arbiters have said to this side, as far as rights follow from it. A pure value: printed, compared, enumerated.
 
 
@@ -56,8 +55,6 @@ class Standing(msgspec.Struct, frozen=True, kw_only=True):
 
 NOBODY_ASKED = Standing()
 
-
-# ---- rights ----------------------------------------------------------------------------------------------------------
 
 POLICIES = ("stop", "freeze", "ignore", "demote", "suicide", "fence")
 NO_RIGHTS = Rights(
@@ -140,7 +137,11 @@ class Electorate(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def blocking_votes(self) -> int:
         """The votes with which any nodes shut the others out, or 0 where that does not follow from their number."""
-        return 0 if self.last_man_standing or self.tie_breaker is not None else self.expected + self.arbiter_votes - self.needed + 1
+        return (
+            0
+            if self.last_man_standing or self.tie_breaker is not None
+            else self.expected + self.arbiter_votes - self.needed + 1
+        )
 
     def has_majority(self, names: tuple[str, ...]) -> bool:
         """Whether these nodes are a majority of this electorate, and of the former one while a change is not over. The log counts disks by
@@ -200,7 +201,9 @@ def _as_before(known: QuorumFacts) -> QuorumFacts:
     standing = known.standing
     if not standing.coming:
         return known
-    return msgspec.structs.replace(known, standing=msgspec.structs.replace(standing, granted=standing.granted - standing.coming, coming=0))
+    return msgspec.structs.replace(
+        known, standing=msgspec.structs.replace(standing, granted=standing.granted - standing.coming, coming=0)
+    )
 
 
 def _is_deliberating(electorate: Electorate, known: QuorumFacts, contested: bool) -> bool:
@@ -225,7 +228,9 @@ def rights(electorate: Electorate, known: QuorumFacts) -> Rights:
     quorate, reason = is_quorate(electorate, known)
     ignored = policy == "ignore" and not electorate.arbiter_votes and (known.seen_all or not electorate.wait_for_all)
     ignored = ignored and not known.seeks_engine
-    deliberating = _is_deliberating(electorate, known, bool(unsettled)) or (known.awaits_engine and not (quorate or ignored))
+    deliberating = _is_deliberating(electorate, known, bool(unsettled)) or (
+        known.awaits_engine and not (quorate or ignored)
+    )
     objected = bool(unsettled and standing.objections)
     if objected or (unsettled and standing.unheard):
         quorate = ignored = False
@@ -258,7 +263,6 @@ def rights(electorate: Electorate, known: QuorumFacts) -> Rights:
     )
 
 
-# ---- two sides at once -----------------------------------------------------------------------------------------------
 # Whether two sides of a cut cluster may serve at the same time, were it not for fencing.
 # One rule for every number of nodes, policy and arbiter: it asks for the rights themselves. For each node that is cut off from the
 # others, and for the others that are cut off from it: may one side take over while the other may go on with what it runs? An arbiter that

@@ -126,7 +126,10 @@ def packages(pair: ComparedService) -> Found:
         if not own:
             yield "error", say("drill.no-package", name=fact.name, version=fact.value, reference=pair.reference)
         elif own != fact.value and fact.name in direct:
-            yield "warning", say("drill.other-version", name=fact.name, version=own, other=fact.value, reference=pair.reference)
+            yield (
+                "warning",
+                say("drill.other-version", name=fact.name, version=own, other=fact.value, reference=pair.reference),
+            )
         elif own != fact.value:
             below.append(fact.name)
     if below:
@@ -186,7 +189,9 @@ def _guards(pair: ComparedService) -> Found:
             yield "warning", say("drill.confined", name=fact.name, reference=pair.reference)
     there, own = pair.theirs.get(("firewall", "input")), pair.own.get(("firewall", "input"))
     if there is not None and own is not None and own.value != there.value:
-        here, elsewhere = ([rule for rule in each.value.splitlines() if not rule.endswith(_OPEN)] for each in (own, there))
+        here, elsewhere = (
+            [rule for rule in each.value.splitlines() if not rule.endswith(_OPEN)] for each in (own, there)
+        )
         only = next((rule for rule in here if rule not in elsewhere), "")
         missing = next((rule for rule in elsewhere if rule not in here), "")
         if only or missing:
@@ -208,7 +213,9 @@ def _certificates(pair: ComparedService) -> Found:
             yield "error", say("drill.certificate-early", path=fact.name, day=_day(fact.value))
     for fact in pair.of("certificate-for"):
         own = pair.own.get(("certificate-for", fact.name), fact).value.split()
-        if absent := tuple(name for name in fact.value.split() if name not in own and f"*.{name.partition('.')[2]}" not in own):
+        if absent := tuple(
+            name for name in fact.value.split() if name not in own and f"*.{name.partition('.')[2]}" not in own
+        ):
             yield "warning", say("drill.certificate-names", path=fact.name, names=absent, reference=pair.reference)
 
 
@@ -228,7 +235,9 @@ _ROOM: Mapping[str, str] = {"full": "drill.full", "no-inodes": "drill.no-inodes"
 def room(pair: ComparedService) -> Found:
     for fact in pair.own_of("room"):
         there = pair.theirs.get(("room", fact.name))
-        if fact.value != "read-only" or there is None or there.value != fact.value:  # the service runs there without writing to it
+        if (
+            fact.value != "read-only" or there is None or there.value != fact.value
+        ):  # the service runs there without writing to it
             yield "error", say(_ROOM[fact.value], path=fact.name)
 
 
@@ -264,7 +273,6 @@ def _between(pair: ComparedService) -> Found:
 SPECIAL: tuple[Callable[[ComparedService], Found], ...] = (_between, _everywhere, _certificates, room, _checks)
 
 
-# ---- files that are made at run time ---------------------------------------------------------------------------------
 # What a service or the machine makes while it works: it is on one node and not on the other, and nothing is wrong.
 
 _AT_RUNTIME = ("/run/", "/var/run/", "/var/lock/", "/var/cache/", "/var/spool/", "/var/log/", "/tmp/", "/var/tmp/")

@@ -66,7 +66,9 @@ class StatePickler(pickle.Pickler):
             return CibReference, (len(self.documents) - 1,)
         if isinstance(value, MethodType):
             if value.__func__ not in METHOD_TAGS:
-                raise pickle.PicklingError(f"the method {value.__func__.__qualname__} has no tag in core/recording/tags.py")
+                raise pickle.PicklingError(
+                    f"the method {value.__func__.__qualname__} has no tag in core/recording/tags.py"
+                )
             return BoundMethod, (METHOD_TAGS[value.__func__], value.__self__)
         if isinstance(value, enum.Enum):  # by itself some releases of Python name `getattr`
             return type(value), (value.value,)
@@ -84,7 +86,9 @@ def reduce_struct(value: msgspec.Struct) -> tuple[object, ...]:
 def text_of(cib: Cib, changes: int) -> CibText:
     configuration = cib.configuration
     children = tuple(
-        cib.configuration_text() if child is configuration else etree.tostring(child, encoding="utf-8", xml_declaration=False)
+        cib.configuration_text()
+        if child is configuration
+        else etree.tostring(child, encoding="utf-8", xml_declaration=False)
         for child in cib.root
     )
     return CibText(changes, {str(name): str(value) for name, value in cib.root.attrib.items()}, children)

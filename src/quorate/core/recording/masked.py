@@ -34,14 +34,18 @@ from .moments import RecordedEvent, digest, event_of, is_retired, kind_of
 from .restoring import restore
 
 _BY_NAME = frozenset({"parameters", "meta", "attributes", "fields"})  # name -> value, as agents get them
-_TEXTS = frozenset({"reason", "output", "errors", "error", "message", "messages", "command", "text", "detail", "cause", "xpath"})
+_TEXTS = frozenset(
+    {"reason", "output", "errors", "error", "message", "messages", "command", "text", "detail", "cause", "xpath"}
+)
 _SAID = frozenset({"said", "said_cause", "said_reason"})  # sentences: their fields may quote an agent
 _INSIDE = frozenset({"payload", "facts", "journal", "records"})  # encoded values within a value
 _PACKED = frozenset({"state", "status"})
 _UNPACKED_MAX = 256 * 1024 * 1024
 _LINEAGES = b"<!-- quorate-lineages"
 _DIGEST_LENGTHS = (32, 64)
-_PLAIN = frozenset(map(kind_of, (ev.TimerFired, ev.WallClock, ev.Saved, ev.ClientGone, ev.StopAsked, ev.ArbiterAnswered)))
+_PLAIN = frozenset(
+    map(kind_of, (ev.TimerFired, ev.WallClock, ev.Saved, ev.ClientGone, ev.StopAsked, ev.ArbiterAnswered))
+)
 
 
 class Masks(Protocol):
@@ -91,7 +95,10 @@ class _Hider:
         return hidden
 
     def _named(self, value: dict[Any, Any]) -> dict[Any, Any]:
-        return {key: self._parameter(str(key), each) if isinstance(each, str) else self.value(each) for key, each in value.items()}
+        return {
+            key: self._parameter(str(key), each) if isinstance(each, str) else self.value(each)
+            for key, each in value.items()
+        }
 
     def _parameter(self, name: str, value: str) -> str:
         if self._masks.hides(name):
@@ -177,7 +184,9 @@ def masked(start: bytes, heard: Sequence[RecordedEvent], masks: Masks) -> tuple[
         raise Unmaskable(str(error)) from None
 
 
-def _masked(open_: Manager, start: bytes, heard: Sequence[RecordedEvent], hider: _Hider) -> tuple[bytes, list[RecordedEvent]] | None:
+def _masked(
+    open_: Manager, start: bytes, heard: Sequence[RecordedEvent], hider: _Hider
+) -> tuple[bytes, list[RecordedEvent]] | None:
     has_retired = any(map(is_retired, heard))  # These events cannot be checked for secrets, so they are dropped.
     heard = [moment for moment in heard if not is_retired(moment)]
     events = [each if kept is None else kept for each, kept in zip(heard, _whole(heard, hider), strict=True)]
@@ -200,7 +209,9 @@ def _side_by_side(
         told = open_.handle(event_of(original), original.at)
         event = moment.event if moment.kind in _PLAIN else msgspec.Raw(hider.encoded(moment.event))
         without = hidden.handle(event_of(RecordedEvent(moment.at, moment.kind, event, 0)), moment.at)
-        is_alike = digest(told) == original.effects and [type(each) for each in told] == [type(each) for each in without]
+        is_alike = digest(told) == original.effects and [type(each) for each in told] == [
+            type(each) for each in without
+        ]
         yield RecordedEvent(moment.at, moment.kind, event, digest(without) ^ (not is_alike))
         _learn_messages(told, without, hider)
         if open_.state.cib.configuration_changes != changes:
@@ -223,15 +234,21 @@ def _learn_messages(told: Sequence[fx.Effect], without: Sequence[fx.Effect], hid
     for one, other in zip(told, without, strict=False):
         if not isinstance(one, fx.ToEngine) or not isinstance(other, fx.ToEngine):
             continue
-        if isinstance(one.request, group.Submit) and isinstance(other.request, group.Submit) and one.request != other.request:
+        if (
+            isinstance(one.request, group.Submit)
+            and isinstance(other.request, group.Submit)
+            and one.request != other.request
+        ):
             open_, hidden = (decode_msgpack(each.payload)[1] for each in (one.request, other.request))
             for name, value in open_.items():
                 found = hidden.get(name)
-                if isinstance(value, str) and isinstance(found, str) and len(value) in _DIGEST_LENGTHS and value != found:
+                if (
+                    isinstance(value, str)
+                    and isinstance(found, str)
+                    and len(value) in _DIGEST_LENGTHS
+                    and value != found
+                ):
                     hider.digests[value] = found
-
-
-# ---- messages in parts ------------------------------------------------------------------------------------------------
 
 
 def _whole(heard: Sequence[RecordedEvent], hider: _Hider) -> list[RecordedEvent | None]:

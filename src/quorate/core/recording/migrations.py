@@ -38,7 +38,10 @@ ADDED: dict[str, dict[str, Callable[[Any, Manager], object]]] = {}
 # The former and the present name of attributes and fields, by the tag of their class. `part.name` moves an attribute into that part.
 RENAMED: dict[str, dict[str, str]] = {
     "arbitration-inputs": {
-        "_patience": "_effective_token", "_serving": "_last_owners", "_voters": "_last_man_standing", "returning": "engine_restarts",
+        "_patience": "_effective_token",
+        "_serving": "_last_owners",
+        "_voters": "_last_man_standing",
+        "returning": "engine_restarts",
     },
     "controller": {"_guard": "_timeouts", "_pauses": "_backoff", "_returning": "_rejoin_wait"},
     "departure": {"_judge": "_arbitration_inputs", "_memory": "_restart_facts"},
@@ -46,9 +49,18 @@ RENAMED: dict[str, dict[str, str]] = {
     "fencer": {"_faults": "_links._faults", "serving": "last_owners"},
     "firing": {"_pauses": "_backoff"},
     "manager": {
-        "_departure": "departure", "_losses": "losses", "_members": "members", "_memory": "restart_facts",
-        "_no_view_at": "no_view._timer_at", "_requests": "requests", "_safety": "safety", "_turn_at": "option_dates._turn_at",
-        "_viewless_since": "no_view._since", "_wire": "link_facts", "judge": "arbitration_inputs", "patience": "effective_token",
+        "_departure": "departure",
+        "_losses": "losses",
+        "_members": "members",
+        "_memory": "restart_facts",
+        "_no_view_at": "no_view._timer_at",
+        "_requests": "requests",
+        "_safety": "safety",
+        "_turn_at": "option_dates._turn_at",
+        "_viewless_since": "no_view._since",
+        "_wire": "link_facts",
+        "judge": "arbitration_inputs",
+        "patience": "effective_token",
         "standstill": "waiting_for",
     },
     "requests": {"_beside": "_unversioned"},
@@ -57,7 +69,7 @@ RENAMED: dict[str, dict[str, str]] = {
     "switching": {"_returning": "_engine_restarts"},
     "unversioned-state": {"_standstill": "_waiting_for", "_wire": "_link_facts"},
     "waiting-for": {"_returning": "_engine_restarts"},
-}  # fmt: skip
+}
 
 
 def migrate_names(tag: str, state: Mapping[str, object]) -> dict[str, object]:

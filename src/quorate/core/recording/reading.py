@@ -41,11 +41,26 @@ _UNSET = ("msgspec._core", "UNSET")  # what a field has that was left out
 _CONSTANTS = {"NONE": None, "NEWTRUE": True, "NEWFALSE": False}
 _GIVEN = frozenset(
     {
-        "BININT", "BININT1", "BININT2", "LONG1", "LONG4", "BINFLOAT", "SHORT_BINUNICODE", "BINUNICODE", "BINUNICODE8", "SHORT_BINBYTES",
-        "BINBYTES", "BINBYTES8",
+        "BININT",
+        "BININT1",
+        "BININT2",
+        "LONG1",
+        "LONG4",
+        "BINFLOAT",
+        "SHORT_BINUNICODE",
+        "BINUNICODE",
+        "BINUNICODE8",
+        "SHORT_BINBYTES",
+        "BINBYTES",
+        "BINBYTES8",
     }
-)  # fmt: skip
-_EMPTY: Mapping[str, Callable[[], object]] = {"EMPTY_LIST": list, "EMPTY_DICT": dict, "EMPTY_SET": set, "EMPTY_TUPLE": tuple}
+)
+_EMPTY: Mapping[str, Callable[[], object]] = {
+    "EMPTY_LIST": list,
+    "EMPTY_DICT": dict,
+    "EMPTY_SET": set,
+    "EMPTY_TUPLE": tuple,
+}
 _TUPLES = {"TUPLE1": 1, "TUPLE2": 2, "TUPLE3": 3}
 
 
@@ -94,8 +109,6 @@ class PickleReader:
             why = f"{type(error).__name__}: {str(error)[:200]}"
             raise CheckpointError(say("recordings.other-release", why=why)) from None
         raise CheckpointError(say("recordings.no-end"))
-
-    # ---- the stack ---------------------------------------------------------------------------------------------------
 
     def _value(self) -> Any:
         value = self._stack.pop()
@@ -149,10 +162,10 @@ class PickleReader:
     def _on_pop_mark(self, _: None) -> None:
         self._behind_mark()
 
-    # ---- containers --------------------------------------------------------------------------------------------------
-
     def _is_left_out(self, value: object) -> bool:
-        return self._has_retired and (value is LEFT_OUT or (type(value) is tuple and any(map(self._is_left_out, value))))
+        return self._has_retired and (
+            value is LEFT_OUT or (type(value) is tuple and any(map(self._is_left_out, value)))
+        )
 
     def _without_retired(self, values: list[Any]) -> list[Any]:
         return [value for value in values if not self._is_left_out(value)]
@@ -195,8 +208,6 @@ class PickleReader:
                 self._incomplete[id(held)] = held
             else:
                 put(held, pairs[at], pairs[at + 1])
-
-    # ---- objects -----------------------------------------------------------------------------------------------------
 
     def _on_stack_global(self, _: None) -> None:
         name, module = self._value(), self._value()
@@ -256,7 +267,9 @@ class PickleReader:
             self._has_retired |= self._stack[-1] is LEFT_OUT
         elif made is defaultdict:
             (kind,) = arguments
-            self._stack.append(defaultdict(kind.made if isinstance(kind, _Class) and kind.made in _CONTAINERS.values() else None))
+            self._stack.append(
+                defaultdict(kind.made if isinstance(kind, _Class) and kind.made in _CONTAINERS.values() else None)
+            )
         elif made in _CONTAINERS.values():
             self._stack.append(made(*arguments))
         elif issubclass(made, enum.Enum):
@@ -273,7 +286,9 @@ class PickleReader:
         try:
             return _struct(made)(**migrate_names(CLASS_TAGS.get(made, ""), fields))
         except TypeError:
-            if len(fields) < len(recorded) or id(recorded) in self._incomplete:  # A required field held a retired value.
+            if (
+                len(fields) < len(recorded) or id(recorded) in self._incomplete
+            ):  # A required field held a retired value.
                 return LEFT_OUT
             raise
 
@@ -285,7 +300,9 @@ class PickleReader:
         if not type(owner).__module__.startswith(ROOMS) or isinstance(owner, (msgspec.Struct, enum.Enum, type)):
             raise CheckpointError(say("recordings.changes-value", kind=type(owner).__name__))
         attributes, slots = state if isinstance(state, tuple) else (state, None)
-        for name, value in migrate_names(CLASS_TAGS.get(type(owner), ""), {**(attributes or {}), **(slots or {})}).items():
+        for name, value in migrate_names(
+            CLASS_TAGS.get(type(owner), ""), {**(attributes or {}), **(slots or {})}
+        ).items():
             if not isinstance(name, str) or name.startswith("__"):
                 raise CheckpointError(say("recordings.sets", name=str(name)[:80]))
             object.__setattr__(owner, name, value)
@@ -300,7 +317,9 @@ _ACTIONS: Mapping[str, Callable[[PickleReader, Any], None]] = {
 def _field_order(named: _Class, count: int) -> tuple[str, ...]:
     """Return the names of the fields of a struct that was stored with `count` fields by position."""
     tag = named.format_1_tag
-    return (format_1.EARLIER_FIELDS.get((tag, count)) or format_1.FIELDS.get(tag) or _struct(named.made).__struct_fields__)[:count]
+    return (
+        format_1.EARLIER_FIELDS.get((tag, count)) or format_1.FIELDS.get(tag) or _struct(named.made).__struct_fields__
+    )[:count]
 
 
 def _untagged_class(module: str, name: str) -> type:

@@ -22,7 +22,6 @@ from .migrations import ADDED, RETIRED
 from .reading import LEFT_OUT, ROOMS, CheckpointError, PickleReader
 from .tags import CLASS_TAGS, CLASSES, METHODS, BoundMethod, CibReference
 
-# ---- checkpoints of an earlier release -------------------------------------------------------------------------------
 # A manager from a checkpoint of an earlier release gets what that release did not have.
 # A manager that was just made stands beside it: what is missing is taken from there, and told to use the parts of the restored one. So
 # most recordings can be played after an upgrade; whether the same comes of them, their digests say.
@@ -60,7 +59,11 @@ def _fresh_manager(restored: Manager) -> Manager:
 
 
 def _is_part(value: object) -> bool:
-    return type(value).__module__.startswith(ROOMS) and hasattr(value, "__dict__") and not isinstance(value, (msgspec.Struct, type))
+    return (
+        type(value).__module__.startswith(ROOMS)
+        and hasattr(value, "__dict__")
+        and not isinstance(value, (msgspec.Struct, type))
+    )
 
 
 def _pair(restored: object, fresh: object, pairs: dict[int, tuple[object, object]]) -> None:
@@ -82,9 +85,6 @@ def _joined(value: Any, pairs: dict[int, tuple[object, object]], seen: set[int])
         for name, each in list(vars(value).items()):
             object.__setattr__(value, name, _joined(each, pairs, seen))
     return value
-
-
-# ---- restoring -------------------------------------------------------------------------------------------------------
 
 
 _decoder = msgspec.msgpack.Decoder(Checkpoint)
@@ -119,7 +119,9 @@ def restore(data: bytes) -> Manager:
             raise CheckpointError(say("recordings.no-document"))
         return documents[number]
 
-    reader = PickleReader(checkpoint.manager, {BoundMethod: _bind_method, CibReference: document, ByNodeName: ByNodeName})
+    reader = PickleReader(
+        checkpoint.manager, {BoundMethod: _bind_method, CibReference: document, ByNodeName: ByNodeName}
+    )
     manager = reader.read()
     if not isinstance(manager, Manager):
         raise CheckpointError(say("recordings.no-manager", kind=type(manager).__name__))

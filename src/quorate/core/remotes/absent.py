@@ -31,7 +31,10 @@ from quorate.model.messages import remote
 from .hosts import Hosts, port_of
 
 TIMER = "absent-remotes"
-CALL_NS, CALL_OF_OTHERS_NS = 5 * SECOND, 20 * SECOND  # between two calls, by the DC and by others: the DC may have no way there
+CALL_NS, CALL_OF_OTHERS_NS = (
+    5 * SECOND,
+    20 * SECOND,
+)  # between two calls, by the DC and by others: the DC may have no way there
 PAUSE_NS_MIN, PAUSE_NS_MAX = 20 * SECOND, 3600 * SECOND  # after a node has answered
 _FIRST_CALL = 1 << 40  # the connections of this node have lower numbers
 

@@ -77,7 +77,16 @@ class Hosts(ManagerPart):
     """Serves the connections to remote nodes; `run` and `kill` take their actions. `epoch`: of the log. `new_call`: the number of another
     operation on this node. `activities`: what this node may be running; at the start, what the former manager of this boot was."""
 
-    EVENTS = (ev.Started, ev.WallClock, ev.Situation, ev.Applied, ev.Committed, ev.EntryLost, ev.RemoteHeard, ev.RemoteLost)
+    EVENTS = (
+        ev.Started,
+        ev.WallClock,
+        ev.Situation,
+        ev.Applied,
+        ev.Committed,
+        ev.EntryLost,
+        ev.RemoteHeard,
+        ev.RemoteLost,
+    )
     TIMERS = (TIMER,)
 
     def __init__(
@@ -96,14 +105,14 @@ class Hosts(ManagerPart):
         self._remotes: dict[str, Remote] = {}
         self._out: list[Out] = []
         self._allowed = remote.Allowed(token=0, keep=False, take_over=False)
-        self._logged: dict[entries.ActionResult, str] = {}  # on its way into the log -> the remote node that said it, "" for ours
+        self._logged: dict[
+            entries.ActionResult, str
+        ] = {}  # on its way into the log -> the remote node that said it, "" for ours
         self._refused: list[entries.Entry] = []  # what the log had no room for
         self._calls = 0
         self._number = 0
         self._incarnation = 0
         self._wall = (0, 0)  # wall seconds and BOOTTIME when they were told
-
-    # ---- for the manager --------------------------------------------------------------------------------------------
 
     def running(self) -> tuple[str, ...]:
         """Transition keys of what remote nodes were asked for through this node and has no result in the log."""
@@ -155,13 +164,15 @@ class Hosts(ManagerPart):
         for request in activities:
             if is_connection(request) and request.node == self.node:
                 found = Remote(
-                    name=request.resource, request=request, phase=Phase.LOST, until=now + RETURN_NS, how=remote.How.RESUME
+                    name=request.resource,
+                    request=request,
+                    phase=Phase.LOST,
+                    until=now + RETURN_NS,
+                    how=remote.How.RESUME,
                 )
                 self._remotes[found.name] = found
                 self._call(found, now)
         return self._take()
-
-    # ---- the actions of the resource --------------------------------------------------------------------------------
 
     def run(self, effect: fx.RunAgent, now: int) -> list[Out]:
         """Carry out an operation of a connection, in place of an agent's program. Exactly one `AgentExited` follows."""
@@ -207,7 +218,9 @@ class Hosts(ManagerPart):
             self._drop(found)
         how = remote.How.MOVE if effect.operation == "migrate_from" else remote.How.START
         until = now + max(MARGIN_MS, effect.timeout_ms - MARGIN_MS) * MILLISECOND
-        found = Remote(name=effect.resource, request=_asked(effect, self.node), phase=Phase.CALLED, until=until, how=how)
+        found = Remote(
+            name=effect.resource, request=_asked(effect, self.node), phase=Phase.CALLED, until=until, how=how
+        )
         found.runs[effect.key] = False
         self._remotes[found.name] = found
         self._call(found, now)
@@ -233,10 +246,10 @@ class Hosts(ManagerPart):
         for key in found.runs:
             self._exit(key, rc, found.cause if rc == _NOT_RUNNING else "the connection was stopped")
 
-    # ---- the connection ---------------------------------------------------------------------------------------------
-
     def _call(self, found: Remote, now: int) -> None:
-        if not self._epoch():  # a manager that has just begun: it must know the cluster's state before it serves anybody
+        if (
+            not self._epoch()
+        ):  # a manager that has just begun: it must know the cluster's state before it serves anybody
             found.until = now + RETURN_NS
             self._wait(found, now)
             return
@@ -246,7 +259,9 @@ class Hosts(ManagerPart):
         given = found.request.parameters.get("port") or str(remote.PORT)
         if port := port_of(given):
             is_bundled = bundles.NODE in found.request.meta
-            self._out.append(fx.CallRemote(node=found.name, call=found.call, address=server, port=port, is_of_machine=is_bundled))
+            self._out.append(
+                fx.CallRemote(node=found.name, call=found.call, address=server, port=port, is_of_machine=is_bundled)
+            )
         else:
             found.is_calling, found.cause = False, f"port {given[:20]!r} is no TCP port"
         self._wait(found, now)
@@ -307,7 +322,9 @@ class Hosts(ManagerPart):
         match message:
             case remote.Here():
                 found.here = message
-                begin = remote.Begin(version=min(remote.VERSION, message.version), host=self.node, token=self._epoch(), how=found.how)
+                begin = remote.Begin(
+                    version=min(remote.VERSION, message.version), host=self.node, token=self._epoch(), how=found.how
+                )
                 self._out.append(fx.ToRemote(node=found.name, message=begin))
             case remote.Ready() if found.here is not None:
                 self._ready(found, found.here, now)
@@ -318,7 +335,9 @@ class Hosts(ManagerPart):
                     self._report("notice", "remote-moved", node=found.name)
                     self._drop(found, _NOT_RUNNING)
                     if not found.is_moving:
-                        self._log(self._of_connection(found, now, operation="monitor", rc=_NOT_RUNNING, expected=_NOT_RUNNING))
+                        self._log(
+                            self._of_connection(found, now, operation="monitor", rc=_NOT_RUNNING, expected=_NOT_RUNNING)
+                        )
             case remote.ActionOutcome(entry=result):
                 if result in self._logged or result.node != found.name:
                     return
@@ -332,7 +351,9 @@ class Hosts(ManagerPart):
                 self._number += 1
                 request = f"{_WISH}{found.name}:{self._incarnation}:{self._number}"
                 at = str(self._wall_seconds(now))
-                self._out.append(fx.Log(entry=entries.AttributeUpdate(request=request, node=found.name, name="shutdown", value=at)))
+                self._out.append(
+                    fx.Log(entry=entries.AttributeUpdate(request=request, node=found.name, name="shutdown", value=at))
+                )
             case _:
                 pass  # a sign of life, or for the driver
 
@@ -364,8 +385,6 @@ class Hosts(ManagerPart):
         found.open.clear()
         self._log(self._of_connection(found, now, operation="monitor", rc=0, output=here.boot_id))
 
-    # ---- the log ----------------------------------------------------------------------------------------------------
-
     def _committed(self, entry: entries.Entry, now: int) -> None:
         match entry:
             case entries.ActionRequest(agent_class="stonith") if entry.executor == self.node != entry.node:
@@ -380,7 +399,9 @@ class Hosts(ManagerPart):
                     self._log(self._result(entry, now, rc=0, status=COMPLETE, reason=""))  # it never fails
                 elif isinstance(entry, entries.ActionRequest) and found is not None:
                     self._log(self._unreached(entry, now, say("reasons.lost-link", node=self.node, other=entry.node)))
-                elif isinstance(entry, entries.ActionRequest):  # it never got there: another node may have the connection
+                elif isinstance(
+                    entry, entries.ActionRequest
+                ):  # it never got there: another node may have the connection
                     reason = say("reasons.without-link", node=self.node, other=entry.node)
                     self._log(self._result(entry, now, rc=RC_REFUSED, status=ERROR, reason=reason))
             case entries.HistoryCleared(fences=False):
@@ -393,7 +414,9 @@ class Hosts(ManagerPart):
             case _:
                 pass
 
-    def _add_recovery(self, entry: entries.ActionRequest | entries.ActionCancel) -> entries.ActionRequest | entries.ActionCancel:
+    def _add_recovery(
+        self, entry: entries.ActionRequest | entries.ActionCancel
+    ) -> entries.ActionRequest | entries.ActionCancel:
         """A remote node has no configuration, so each recurring monitor brings along what would follow from its failure."""
         if isinstance(entry, entries.ActionCancel) or not entry.interval_ms:
             return entry
@@ -409,14 +432,24 @@ class Hosts(ManagerPart):
         if result.key not in found.open:
             return
         del found.open[result.key]
-        if result.operation not in entries.LEAVES_MONITORS:  # it has ended the resource's monitors that were asked for before
+        if (
+            result.operation not in entries.LEAVES_MONITORS
+        ):  # it has ended the resource's monitors that were asked for before
             for key, request in list(found.open.items()):
-                if isinstance(request, entries.ActionRequest) and request.interval_ms and request.resource == result.resource:
+                if (
+                    isinstance(request, entries.ActionRequest)
+                    and request.interval_ms
+                    and request.resource == result.resource
+                ):
                     del found.open[key]
 
     def _entry_lost(self, event: ev.EntryLost, now: int) -> None:
         entry = event.entry
-        is_wish = isinstance(entry, entries.AttributeUpdate) and entry.node in self._remotes and entry.request.startswith(_WISH)
+        is_wish = (
+            isinstance(entry, entries.AttributeUpdate)
+            and entry.node in self._remotes
+            and entry.request.startswith(_WISH)
+        )
         if not is_wish and not (isinstance(entry, entries.ActionResult) and entry in self._logged):
             return
         if event.cause in NO_ROOM:
@@ -443,14 +476,20 @@ class Hosts(ManagerPart):
             for found in self._remotes.values():
                 self._say(found, allowed)
 
-    # ---- words ------------------------------------------------------------------------------------------------------
-
     def _say(self, found: Remote, message: remote.ToRemote) -> None:
         if found.phase is Phase.UP:
             self._out.append(fx.ToRemote(node=found.name, message=message))
 
     def _of_connection(
-        self, found: Remote, now: int, *, operation: str, rc: int, expected: int = 0, reason: Said = "", output: str = ""
+        self,
+        found: Remote,
+        now: int,
+        *,
+        operation: str,
+        rc: int,
+        expected: int = 0,
+        reason: Said = "",
+        output: str = "",
     ) -> entries.ActionResult:
         """What has become of the connection, though nobody asked."""
         self._number += 1
@@ -464,11 +503,25 @@ class Hosts(ManagerPart):
     ) -> entries.ActionResult:
         wall = self._wall_seconds(now)
         return entries.ActionResult(
-            key=request.key, node=request.node, executor=request.executor, resource=request.resource, agent_class=request.agent_class,
-            provider=request.provider, agent=request.agent, operation=request.operation, interval_ms=request.interval_ms, rc=rc,
-            status=status, call_id=-1, reason=in_words(reason), output=output, started_at=wall, changed_at=wall,
-            digest=request_digest(request), said=entries.coded(reason),
-        )  # fmt: skip
+            key=request.key,
+            node=request.node,
+            executor=request.executor,
+            resource=request.resource,
+            agent_class=request.agent_class,
+            provider=request.provider,
+            agent=request.agent,
+            operation=request.operation,
+            interval_ms=request.interval_ms,
+            rc=rc,
+            status=status,
+            call_id=-1,
+            reason=in_words(reason),
+            output=output,
+            started_at=wall,
+            changed_at=wall,
+            digest=request_digest(request),
+            said=entries.coded(reason),
+        )
 
     def _unreached(self, request: entries.ActionRequest, now: int, cause: Said) -> entries.ActionResult:
         """Nobody knows what became of it. A probe has changed nothing: it says nothing of the service, and is asked for again."""
@@ -479,7 +532,9 @@ class Hosts(ManagerPart):
     def _without_device(self, request: entries.ActionRequest, now: int) -> entries.ActionResult:
         """No fence device runs on a remote node, whatever the configuration says of the node: its passwords do not get there."""
         rc = {"monitor": _NOT_RUNNING, "stop": 0}.get(request.operation, _ERROR)
-        return self._result(request, now, rc=rc, status=COMPLETE, reason=say("reasons.remote-device") if rc == _ERROR else "")
+        return self._result(
+            request, now, rc=rc, status=COMPLETE, reason=say("reasons.remote-device") if rc == _ERROR else ""
+        )
 
     def _wall_seconds(self, now: int) -> int:
         wall, at = self._wall
@@ -501,7 +556,17 @@ def port_of(text: str) -> int:
 
 def _asked(effect: fx.RunAgent, node: str) -> entries.ActionRequest:
     return entries.ActionRequest(
-        key="", node=node, executor=node, resource=effect.resource, agent_class=effect.agent_class, provider=effect.provider,
-        agent=effect.agent, operation=effect.operation, interval_ms=0, timeout_ms=effect.timeout_ms, target_rc=0,
-        parameters=effect.parameters, meta=effect.meta,
-    )  # fmt: skip
+        key="",
+        node=node,
+        executor=node,
+        resource=effect.resource,
+        agent_class=effect.agent_class,
+        provider=effect.provider,
+        agent=effect.agent,
+        operation=effect.operation,
+        interval_ms=0,
+        timeout_ms=effect.timeout_ms,
+        target_rc=0,
+        parameters=effect.parameters,
+        meta=effect.meta,
+    )

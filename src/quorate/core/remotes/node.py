@@ -83,21 +83,27 @@ class RemoteNode:
             self._executor.recall(facts.activities)
         return []
 
-    # ---- the session ------------------------------------------------------------------------------------------------
-
     def begins(self, begin: remote.Begin, now: int) -> list[Out]:
         """The caller wants to be the host. A host of an older state of the cluster is not taken: another one has come after it."""
         if begin.token < self._token:
             why = f"{self.name} was served by this cluster in a later state than {begin.host} has; if the cluster was set up anew, restart"
             return [Say(remote.CallerRefused(why=f"{why} quorate-remote there"))]
         if begin.how is remote.How.RESUME and self.host not in ("", begin.host):
-            return [Say(remote.CallerRefused(why=f"{self.name} is served by another node of the cluster, which came after {begin.host}"))]
+            return [
+                Say(
+                    remote.CallerRefused(
+                        why=f"{self.name} is served by another node of the cluster, which came after {begin.host}"
+                    )
+                )
+            ]
         self._token, self.host = begin.token, begin.host
         out: list[Out] = [Say(remote.Ready())]
         if begin.how is remote.How.START:
             # its monitors end; with which parameters a service runs is known here alone, and the next probe tells it
             self._owed = {key: result for key, result in self._owed.items() if not result.interval_ms}
-            cleared = entries.HistoryCleared(request="", node=self.name, resource=None, operation="monitor", failcounts=False)
+            cleared = entries.HistoryCleared(
+                request="", node=self.name, resource=None, operation="monitor", failcounts=False
+            )
             out += self._carried(self._executor.handle(_committed(cleared), Moment(now)))
         out += [Say(remote.ActionOutcome(entry=result)) for result in self._owed.values()]
         if self.is_leaving:
@@ -119,7 +125,9 @@ class RemoteNode:
                 result = self._with_event.pop(_without_event(recorded), recorded)
                 if self._owed.get(result.key) == result:
                     del self._owed[result.key]
-                return self._carried(self._executor.handle(ev.Applied(entry=result, view_index=0, mine=True), Moment(now)))
+                return self._carried(
+                    self._executor.handle(ev.Applied(entry=result, view_index=0, mine=True), Moment(now))
+                )
             case remote.End():
                 self.host = ""
                 return [*self._allow(NO_SESSION, now), *([LetRemoteStop()] if self.is_leaving else [])]
@@ -131,8 +139,6 @@ class RemoteNode:
         self.is_leaving = True
         return [Say(remote.Leaving())] if self.host else [LetRemoteStop()]
 
-    # ---- the executor -----------------------------------------------------------------------------------------------
-
     def _own(self, entry: remote.Given) -> remote.Given:
         """The log names the host as who executes it."""
         if isinstance(entry, entries.HistoryCleared):
@@ -142,13 +148,26 @@ class RemoteNode:
     def _allow(self, allowed: remote.Allowed, now: int) -> list[Out]:
         self._token = max(self._token, allowed.token)
         rights = ev.Rights(
-            keep=allowed.keep, fence=False, write=False, take_over=allowed.take_over, quorate=allowed.keep, policy="stop",
+            keep=allowed.keep,
+            fence=False,
+            write=False,
+            take_over=allowed.take_over,
+            quorate=allowed.keep,
+            policy="stop",
             why=(("take-over", allowed.why),) if allowed.why else (),
-        )  # fmt: skip
+        )
         situation = ev.Situation(
-            view=None, synced=bool(self.host), node=self.name, dc=None, online=(), graced=(), absent=(), rights=rights, boot_ids=(),
+            view=None,
+            synced=bool(self.host),
+            node=self.name,
+            dc=None,
+            online=(),
+            graced=(),
+            absent=(),
+            rights=rights,
+            boot_ids=(),
             incarnation=0,
-        )  # fmt: skip
+        )
         return self._carried(self._executor.handle(situation, Moment(now)))
 
     def _carried(self, effects: Sequence[fx.Effect]) -> list[Out]:

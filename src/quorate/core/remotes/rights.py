@@ -44,29 +44,63 @@ TRANSIENT_BYTES_MAX = 256 * 1024  # of the attributes of one node: they are in t
 _PAIR_BYTES = 100  # of an attribute, beside what is said in it
 PERMANENT_BYTES_MAX = 1024 * 1024  # of the sections that hold the others
 SERVICE_NAMES_MAX = 20  # in one change: each is searched for; agents write one
-NUMBER_MAX = 1 << 37  # in a result: times in seconds that every clock can show, and more milliseconds than any action takes
+NUMBER_MAX = (
+    1 << 37
+)  # in a result: times in seconds that every clock can show, and more milliseconds than any action takes
 NAME_CHARACTERS_MAX = 512  # of an attribute's name or pattern
 DELAYED_MAX = 50  # attributes of one remote node that wait at once; further ones are not delayed, so that members keep their places
-_REPORTED = (left_running.ATTRIBUTE, optional_parts.ATTRIBUTE, WORD)  # the private attributes that quorate itself sets on a remote node
+_REPORTED = (
+    left_running.ATTRIBUTE,
+    optional_parts.ATTRIBUTE,
+    WORD,
+)  # the private attributes that quorate itself sets on a remote node
 # How the only names with "#" begin that a remote node may set. The others are the cluster's.
 _OPEN_BUILT_INS = ("#health", left_running.ATTRIBUTE, optional_parts.ATTRIBUTE)
 # How the names begin that the cluster itself reads. They belong to no service, even if one is called `fail` or `site`.
-_CLUSTER_NAMES = ("#", "fail-count-", "last-failure-", "probe_complete", "resource-discovery-enabled", "site-name", "quorate-")
+_CLUSTER_NAMES = (
+    "#",
+    "fail-count-",
+    "last-failure-",
+    "probe_complete",
+    "resource-discovery-enabled",
+    "site-name",
+    "quorate-",
+)
 # How the ids of the cluster's own sets begin, and those of moves and bans. An id is unique, so whoever takes one blocks that change.
 _CLUSTER_IDS = ("quorate-", "cli-ban-", "cli-prefer-")
 KINDS = ("create", "modify", "delete")
 _PLAIN = frozenset(  # what a change consists of that sets attributes: no rules, and no references to what others have written
-    ("cib", "configuration", "nodes", "node", "instance_attributes", "utilization", "crm_config", "cluster_property_set", "nvpair")
+    (
+        "cib",
+        "configuration",
+        "nodes",
+        "node",
+        "instance_attributes",
+        "utilization",
+        "crm_config",
+        "cluster_property_set",
+        "nvpair",
+    )
 )
-READS = (protocol.CibQuery, protocol.StatusQuery, protocol.AttributeQuery, protocol.FenceDevices, protocol.Fate, protocol.WaitIdle)
+READS = (
+    protocol.CibQuery,
+    protocol.StatusQuery,
+    protocol.AttributeQuery,
+    protocol.FenceDevices,
+    protocol.Fate,
+    protocol.WaitIdle,
+)
 WRITES = (protocol.CibChange, protocol.AttributeSet, protocol.ClearHistory, protocol.ResourceFail)
 OPEN = (*READS, *WRITES, protocol.Metadata)  # of the last, a member would run the agent
 _FOR_MEMBERS = tuple(  # parameters of what no remote node ever runs: passwords of power switches and of mail servers
     acl.AclRule(kind=acl.Access.DENY, xpath=f"/cib/configuration/{path}/instance_attributes")
     for path in (
-        "resources//primitive[@class='stonith']", "resources//template[@class='stonith']", "alerts/alert", "alerts/alert/recipient"
+        "resources//primitive[@class='stonith']",
+        "resources//template[@class='stonith']",
+        "alerts/alert",
+        "alerts/alert/recipient",
     )
-)  # fmt: skip
+)
 _SEEN = (acl.AclRule(kind=acl.Access.READ, xpath="/cib"), *_FOR_MEMBERS)
 
 
@@ -103,7 +137,9 @@ def objection(cib: Cib, node: str, request: protocol.Request, waiting: Callable[
     if isinstance(request, READS) or (isinstance(request, WRITES) and _is_own(cib, node, request)):
         if not isinstance(request, protocol.AttributeSet):
             return ""
-        most = TRANSIENT_BYTES_MAX if request.node == node else TRANSIENT_BYTES_MAX // 2  # another remote node keeps room of its own
+        most = (
+            TRANSIENT_BYTES_MAX if request.node == node else TRANSIENT_BYTES_MAX // 2
+        )  # another remote node keeps room of its own
         return "" if _has_room(cib, request, waiting, most) else say("refusals.remote-full", most=most // 1024)
     resource = _connecting(cib, node)
     connection = node if resource is None else resource.get("id", node)
@@ -122,7 +158,9 @@ def confined(node: str, request: protocol.Request, *, delayed_count: int, has_ow
             wait=request.wait and request.delay_ms <= 0,
             set_id=request.set_id if is_own else None,
         )
-    if isinstance(request, (*WRITES, protocol.Fate)) and request.request:  # the log takes a known id for a repetition, and skips the entry
+    if (
+        isinstance(request, (*WRITES, protocol.Fate)) and request.request
+    ):  # the log takes a known id for a repetition, and skips the entry
         request = msgspec.structs.replace(request, request=f"from:{node}:{request.request}")
     return request
 
@@ -133,19 +171,27 @@ def _is_reserved(name: str) -> bool:
 
 
 def _is_own(
-    cib: Cib, node: str, request: protocol.CibChange | protocol.AttributeSet | protocol.ClearHistory | protocol.ResourceFail
+    cib: Cib,
+    node: str,
+    request: protocol.CibChange | protocol.AttributeSet | protocol.ClearHistory | protocol.ResourceFail,
 ) -> bool:
     match request:
         case protocol.CibChange():
             return _changes_own(cib, node, request)
-        case protocol.AttributeSet() if len(request.name) > NAME_CHARACTERS_MAX or len(request.set_id or "") > BYTES_MAX:
+        case protocol.AttributeSet() if (
+            len(request.name) > NAME_CHARACTERS_MAX or len(request.set_id or "") > BYTES_MAX
+        ):
             return False
         case protocol.AttributeSet() if request.node != node:
             is_plain = not request.pattern and request.set_type == "instance_attributes"
             is_known = status.find_node_state(cib, request.node or "") is not None
             return is_plain and is_known and bool(_of_services(cib, node, (request.name,)))
         case protocol.AttributeSet():
-            return request.set_type in status.SET_TYPES and not _is_reserved(request.name) and not _matches_reserved(cib, request)
+            return (
+                request.set_type in status.SET_TYPES
+                and not _is_reserved(request.name)
+                and not _matches_reserved(cib, request)
+            )
         case _:
             return request.node == node
 
@@ -169,7 +215,9 @@ def _of_services(cib: Cib, node: str, attributes: Collection[str]) -> list[str]:
     known = {each.get("id", "") for each in resources.iter("primitive")} if resources is not None else set()
     longest = max(map(len, known), default=0)
     active = {resource.partition(":")[0] for resource in _served(cib, node)}
-    return [name for name in sorted(attributes) if active & {max(_owners(known, name[: longest + 8]), key=len, default="")}]
+    return [
+        name for name in sorted(attributes) if active & {max(_owners(known, name[: longest + 8]), key=len, default="")}
+    ]
 
 
 def _served(cib: Cib, node: str) -> Iterator[str]:
@@ -178,7 +226,9 @@ def _served(cib: Cib, node: str) -> Iterator[str]:
     yield from active_on(cib, node)
     state = status.find_node_state(cib, node)
     for history in state.iterfind("lrm/lrm_resources/lrm_resource") if state is not None else ():
-        if any(each.get("operation") != "monitor" and number_in(each, "op-status") == status.PENDING for each in history):
+        if any(
+            each.get("operation") != "monitor" and number_in(each, "op-status") == status.PENDING for each in history
+        ):
             yield history.get("id", "")
     for bundle in bundles.filled(cib.configuration):
         yield from (each.get("id", "") for each in bundle.iterchildren("primitive") if node in bundles.nodes_of(bundle))
@@ -222,7 +272,12 @@ def _changes_own(cib: Cib, node: str, request: protocol.CibChange) -> bool:
             places.append(f"crm_config/cluster_property_set/nvpair[@name={quoted(name)}]")
     rules = tuple(acl.AclRule(kind=acl.Access.WRITE, xpath=f"/cib/configuration/{place}") for place in places)
     operation = Operation(
-        kind=request.kind, section=request.section, xml=request.xml, allow_create=request.allow_create, user=node, within=rules
+        kind=request.kind,
+        section=request.section,
+        xml=request.xml,
+        allow_create=request.allow_create,
+        user=node,
+        within=rules,
     )
     after = cib.copy()
     outcome = apply(after, operation, with_patch=False)
@@ -239,14 +294,21 @@ def _takes_foreign_id(before: Cib, after: Cib, node: str) -> bool:
     Ids are unique, so the change that needs it would be refused."""
     known = {element.get("id", "") for element in before.configuration.iter(etree.Element) if element.tag != "node"}
     stems = known | {f"nodes-{element.get('id')}" for element in after.configuration.iterfind("nodes/node")}
-    for element in (*after.configuration.iterfind("nodes/node//*[@id]"), *after.configuration.iterfind("crm_config//*[@id]")):
+    for element in (
+        *after.configuration.iterfind("nodes/node//*[@id]"),
+        *after.configuration.iterfind("crm_config//*[@id]"),
+    ):
         if (new := element.get("id", "")) in known:
             continue
         holder = next(element.iterancestors("node"), None)
         is_own = holder is not None and holder.get("uname") == node
         if not is_own and element.tag == "nvpair" and not _letters(new).endswith(_letters(element.get("name", ""))):
             return True
-        allowed = {"", next(element.iterancestors()).get("id"), *([f"nodes-{holder.get('id')}"] if holder is not None else [])}
+        allowed = {
+            "",
+            next(element.iterancestors()).get("id"),
+            *([f"nodes-{holder.get('id')}"] if holder is not None else []),
+        }
         beginnings = (new[:end] for end, sign in enumerate(f"{new}-"[:NAME_CHARACTERS_MAX]) if sign == "-")
         stem = max(stems.intersection(beginnings), key=len, default="")
         is_foreign_set = not is_own and element.tag != "nvpair" and stem not in ("", new)

@@ -153,9 +153,6 @@ def _status(state: ReplicatedState, changed: bool) -> None:
         bump_status(state)
 
 
-# ---- configuration ------------------------------------------------------------------------------------------------
-
-
 def operation_of(change: entries.Change, *, accepted: bool = False) -> Operation:
     """The CIB operation of an entry: the same when it is applied and when the journal is read again, where it is `accepted`: access lists
     may look at the status, which is not kept, and another release may have judged it."""
@@ -194,7 +191,9 @@ def _change(state: ReplicatedState, entry: entries.Change, rules: Rules) -> Appl
             state.forked = f"{entry.origin} by {entry.user or entry.client} at {_stamp(entry.at)}"
     state.remember_fate(entry.request, outcome.rc, outcome.said)
     is_new = outcome.changed or running is not None  # what was brought back may be more than the document held
-    return Applied(rc=outcome.rc, message=outcome.said, config=outcome.rc == OK and outcome.config_changed, changed=is_new)
+    return Applied(
+        rc=outcome.rc, message=outcome.said, config=outcome.rc == OK and outcome.config_changed, changed=is_new
+    )
 
 
 _DAYS = ("Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed")
@@ -217,9 +216,6 @@ def _stamp(wall: int) -> str:
     return f"{_DAYS[days % 7]} {_MONTHS[month - 1]} {day:2} {clock} {year}"
 
 
-# ---- attributes -----------------------------------------------------------------------------------------------------
-
-
 def next_value(current: str | None, name: str, value: str) -> str:
     """What an attribute becomes when it is set to `value`, which may say how much is added: `++`, `+=N`, `name++`, `name+=N`."""
     is_short = value.startswith(("++", "+="))  # the attribute daemon's own form
@@ -237,7 +233,9 @@ def _attribute(state: ReplicatedState, entry: entries.AttributeUpdate, rules: Ru
     if entry.pattern:
         changed = status.delete_attributes(cib, entry.node, entry.name) | delete_private(cib, entry.node, entry.name)
     elif rules.later >= entries.MEMBERS_PRIVACY:
-        changed = set_attribute(cib, entry.node, entry.name, value, entry.set_type, entry.set_id, asks_private=entry.private)
+        changed = set_attribute(
+            cib, entry.node, entry.name, value, entry.set_type, entry.set_id, asks_private=entry.private
+        )
     elif is_private(cib, entry.name) or (entry.private and becomes_private(cib, entry.name)):
         changed = set_private(cib, entry.node, entry.name, value)
     else:
@@ -245,9 +243,6 @@ def _attribute(state: ReplicatedState, entry: entries.AttributeUpdate, rules: Ru
     _status(state, changed)
     state.remember_fate(entry.request, OK, "")
     return Applied(changed=changed)
-
-
-# ---- actions -------------------------------------------------------------------------------------
 
 
 def _action(state: ReplicatedState, entry: entries.ActionRequest, rules: Rules) -> Applied:
@@ -269,7 +264,9 @@ def _action(state: ReplicatedState, entry: entries.ActionRequest, rules: Rules) 
     return Applied()
 
 
-def _marks_of(state: ReplicatedState, entry: entries.ActionRequest | entries.ActionResult, rules: Rules) -> unseen.Marks:
+def _marks_of(
+    state: ReplicatedState, entry: entries.ActionRequest | entries.ActionResult, rules: Rules
+) -> unseen.Marks:
     if rules.later < entries.UNSEEN_FAILURES:
         return {}
     return unseen.marks_of(state.cib, entry, counts=rules.later >= entries.COUNTED_QUESTIONS)
@@ -319,7 +316,12 @@ def _close(state: ReplicatedState, node: str, resource: str, slot: tuple[str, in
 
 def _result(state: ReplicatedState, entry: entries.ActionResult, rules: Rules) -> Applied:
     request = state.pending.pop(entry.key, None)
-    if request is None and rules.later >= entries.OUTDATED_PROBES and not meets(entry) and is_outdated(state.cib, entry):
+    if (
+        request is None
+        and rules.later >= entries.OUTDATED_PROBES
+        and not meets(entry)
+        and is_outdated(state.cib, entry)
+    ):
         return Applied()
     if request is not None:
         note_end(state.owed, state.pending.values(), request, entry)
@@ -336,7 +338,9 @@ def _result(state: ReplicatedState, entry: entries.ActionResult, rules: Rules) -
     if rules.later >= entries.OUTDATED_PROBES and entry.operation == "migrate_to" and entry.rc != status.RC_REFUSED:
         _drop_probes(state, entry.migrate_target or "", entry.resource)
     note_result(state.cib, entry)
-    if changed and not is_known and not marks:  # the same result once more must not count twice, nor what ends with an answer
+    if (
+        changed and not is_known and not marks
+    ):  # the same result once more must not count twice, nor what ends with an answer
         status.count_failure(state.cib, entry)
     if meets(entry):
         meet(state, entry, follows=rules.later >= entries.UNSEEN_FAILURES)
@@ -349,9 +353,10 @@ def _result(state: ReplicatedState, entry: entries.ActionResult, rules: Rules) -
 def _drop_probes(state: ReplicatedState, node: str, resource: str) -> None:
     """What was asked before the resource was let go to the node is answered by what was true before. It is asked again."""
     probes = {
-        key for key, request in state.pending.items()
+        key
+        for key, request in state.pending.items()
         if (request.node, request.resource, request.operation, request.interval_ms) == (node, resource, "monitor", 0)
-    }  # fmt: skip
+    }
     for key in probes:
         del state.pending[key]
     if probes:
@@ -368,9 +373,6 @@ def drop_requests(state: ReplicatedState, executor: str, keep: Sequence[str]) ->
     for node in sorted(nodes):
         running = [key for key, request in state.pending.items() if request.node == node]
         _status(state, status.void_pending(state.cib, node, running))
-
-
-# ---- fencing and presence ------------------------------------------------------------------------
 
 
 def _fence(state: ReplicatedState, entry: entries.FenceRequest) -> Applied:

@@ -79,8 +79,6 @@ class Commits:
         return any(slot.config for slot in self._slots.values())
 
 
-# ---- acknowledgements ------------------------------------------------------------------------------------------------
-
 ACK_DELAY_NS = 20 * MILLISECOND  # what came is told after this, if the disk has not answered before
 ACK_RETRY_NS = 50 * MILLISECOND  # before one is said again that the engine lost
 ACK_TIMER = "replication-ack"

@@ -75,7 +75,12 @@ class EntryLog(Replica):
                 self._out.append(fx.Report(severity="error", code="entry-refused", fields=fields))
             self._out.append(
                 ev.Applied(
-                    entry=entry, view_index=index, mine=mine, rc=outcome.rc, message=outcome.message, changed=outcome.changed
+                    entry=entry,
+                    view_index=index,
+                    mine=mine,
+                    rc=outcome.rc,
+                    message=outcome.message,
+                    changed=outcome.changed,
                 )
             )
             if isinstance(entry, (entries.FenceResult, entries.PeerLapsed)):
@@ -95,8 +100,6 @@ class EntryLog(Replica):
         self.changes += 1
         if before is not None and self._all_absent_settled():
             self.seen_all = self.view_seen_all = True
-
-    # ---- acknowledgement and commit ---------------------------------------------------------------------------------
 
     def _acknowledge(self) -> None:
         """Say how far this member is, where somebody waits for it."""

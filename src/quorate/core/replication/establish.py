@@ -33,7 +33,6 @@ from .remotes import doubt_served, look_again
 from .state import ReplicatedState, coded_by, result_by
 from .unseen import set_followed, still_followed
 
-# ---- the plan --------------------------------------------------------------------------------------------------------
 # What the hellos of a view say together: whose state is the view's starting state, and its epoch.
 # Decided here, as pure functions of the hellos (equal on every member, because the hellos are equal): the source, the new epoch, whether
 # a snapshot is needed, the fate of each member's own history, and the DC. Source: the project's rules of the log, 2 (epoch), 3 (synced),
@@ -141,7 +140,9 @@ def _is_majority(ordered: Sequence[Hello], source: Hello) -> bool:
     """Whether the members are one, of every electorate that the source knows. Where a released version is among them, all count as it
     does."""
     if all(hello.electorates for hello in ordered):
-        counted = [(sum(votes.get(hello.node, 0) for hello in ordered), majority) for votes, majority in source.electorates]
+        counted = [
+            (sum(votes.get(hello.node, 0) for hello in ordered), majority) for votes, majority in source.electorates
+        ]
         return all(0 < majority <= voting for voting, majority in counted)
     voting = sum(hello.votes for hello in ordered if not source.voters or hello.node in source.voters)
     return 0 < source.majority <= voting
@@ -162,9 +163,6 @@ def pick_dc(synced: Mapping[str, Hello], previous: str | None) -> str | None:
     return min(synced.values(), key=lambda hello: (_feature_key(hello.feature_set), hello.node_id)).node
 
 
-# ---- the starting state ----------------------------------------------------------------------------------------------
-
-
 def establish(
     state: ReplicatedState,
     plan: SyncPlan,
@@ -182,7 +180,11 @@ def establish(
         for fence in state.fences.values():
             fence.request = coded_by(plan.rules, fence.request)
             fence.result = result_by(plan.rules, fence.result) if fence.result is not None else None
-    carried_out = {(name, key) for name, hello in hellos.items() for key in hello.running} if plan.rules >= entries.ORDERS_END else ()
+    carried_out = (
+        {(name, key) for name, hello in hellos.items() for key in hello.running}
+        if plan.rules >= entries.ORDERS_END
+        else ()
+    )
     for name in sorted(hellos):
         _welcome(state, plan, hellos[name], carried_out)
     before = state.presences
@@ -194,7 +196,9 @@ def establish(
         if name in idle and state.presence(name) is not Presence.LEFT:
             settle(state, name, Presence.LEFT, plan.rules)
     enrol(state, agreed)
-    if any(here is Presence.LOST and before[name] is not here for name, here in state.presences.items() if name in before):
+    if any(
+        here is Presence.LOST and before[name] is not here for name, here in state.presences.items() if name in before
+    ):
         _doubt_the_rebooted(state)
     doubt_arrivals(state.cib)
     if plan.rules >= entries.MEMBERS_PRIVACY:
@@ -255,7 +259,9 @@ def _welcome(state: ReplicatedState, plan: SyncPlan, hello: Hello, carried_out: 
     rebooted = record.boot_id not in ("", hello.boot_id)
     restarted = record.incarnation not in (0, hello.incarnation)
     has_own_history = not restarted and hello.node in plan.own_history
-    is_followed = plan.rules >= entries.UNSEEN_FAILURES and still_followed(state.cib, record, hello, has_own_history=has_own_history)
+    is_followed = plan.rules >= entries.UNSEEN_FAILURES and still_followed(
+        state.cib, record, hello, has_own_history=has_own_history
+    )
     if rebooted:
         lose_node(state.lives, state.owed, hello.node)
     if rebooted or restarted or hello.node in plan.fresh:
@@ -264,7 +270,12 @@ def _welcome(state: ReplicatedState, plan: SyncPlan, hello: Hello, carried_out: 
             status.replace_node_state(state.cib, hello.status)
         if not is_from_disk and record.boot_id != hello.boot_id:
             status.erase_node(state.cib, hello.node)
-        elif not hello.synced and not is_from_disk and plan.rules >= entries.HANDOVERS and is_replaced(state.cib, hello.node):
+        elif (
+            not hello.synced
+            and not is_from_disk
+            and plan.rules >= entries.HANDOVERS
+            and is_replaced(state.cib, hello.node)
+        ):
             hand_over(state.cib, hello.node, hello.active, arrivals=plan.rules >= entries.TRUE_HISTORIES)
         else:
             forget_what_is_probed(state.cib, hello.node)
@@ -275,7 +286,9 @@ def _welcome(state: ReplicatedState, plan: SyncPlan, hello: Hello, carried_out: 
         if plan.rules >= entries.TRUE_HISTORIES:
             doubt_served(state, hello.node)  # its history tells which connections it had
         if plan.rules >= entries.RETURNS_ALIVE and settled_by(record.presence) is not None:
-            look_again(state, hello.node)  # its clones' instances count as ended: what is found is introduced to the others
+            look_again(
+                state, hello.node
+            )  # its clones' instances count as ended: what is found is introduced to the others
     else:
         drop_requests(state, hello.node, keep=hello.running)
     if plan.rules >= entries.REFUTED_FENCINGS and record.presence is Presence.DOWN and not rebooted:
@@ -301,7 +314,9 @@ def _settle_fences(state: ReplicatedState, hello: Hello, carried_out: Collection
         request, key = fence.request, f"fence:{fence.request.id}"
         cause: Said = ""
         if request.target == hello.node and request.action != "on" and request.boot_id != hello.boot_id:
-            is_why = bool(request.boot_id) and (request.executor, key) in carried_out  # one never seen before may have run all the while
+            is_why = (
+                bool(request.boot_id) and (request.executor, key) in carried_out
+            )  # one never seen before may have run all the while
             cause = "" if is_why else say("reasons.target-booted")
         elif request.executor == hello.node and key not in hello.running:
             cause = say("reasons.not-committed")

@@ -74,9 +74,14 @@ def guarded(cib: Cib, operation: Operation) -> CibResult:
             del cib.root.attrib[name]
     if refused and not option_texts(cib, OPTION):
         again = msgspec.structs.replace(
-            operation, kind="modify", section="crm_config", xpath=None, xml=b"<crm_config>" + refusal() + b"</crm_config>",
-            allow_create=True, user=None,
-        )  # fmt: skip
+            operation,
+            kind="modify",
+            section="crm_config",
+            xpath=None,
+            xml=b"<crm_config>" + refusal() + b"</crm_config>",
+            allow_create=True,
+            user=None,
+        )
         apply(cib, again, with_patch=False)
     return outcome
 
@@ -158,7 +163,6 @@ def brings_a_status(operation: Operation) -> bool:
     return operation.kind == "erase" or (operation.kind == "replace" and whole)
 
 
-# ---- the status section, changed by hand -----------------------------------------------------------------------------
 # Changes of the status section by hand, as with `cibadmin --delete`: what runs is not forgotten by them.
 # Of a member's resources what may run is looked for again. A node that has left cannot be asked: what it holds stays as it was. Of all
 # other nodes anything may be taken away: nothing of theirs runs.
@@ -181,8 +185,14 @@ def takes_from_status(change: entries.Change) -> bool:
 
 
 def kept_nodes(state: ReplicatedState) -> list[str]:
-    here = [name for name, record in state.nodes.items() if is_present(record.presence) or record.presence is Presence.HOLDING]
-    return here + [name for name in sorted(remote_names(state.cib)) if name not in here and is_connected(state.cib, name)]
+    here = [
+        name
+        for name, record in state.nodes.items()
+        if is_present(record.presence) or record.presence is Presence.HOLDING
+    ]
+    return here + [
+        name for name in sorted(remote_names(state.cib)) if name not in here and is_connected(state.cib, name)
+    ]
 
 
 def at_stake(state: ReplicatedState) -> list[AtStake]:

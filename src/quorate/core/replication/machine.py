@@ -58,8 +58,6 @@ class Replication(EntryLog):
             record.id = dict(self.identity.nodes).get(name, record.id)
             rules.write_node_state(self.state, name)
 
-    # ---- inputs -----------------------------------------------------------------------------------------------------
-
     def submit(self, entry: entries.Entry) -> list[Output]:
         """Put an entry into the log, now or as soon as this node holds the state and the engine takes more."""
         if not self.is_synced or not self._outbox.is_free:
@@ -114,7 +112,9 @@ class Replication(EntryLog):
             if self._saving.disk.has_records:
                 self._out.append(fx.SetTimer(name=ACK_TIMER, at=now + ACK_DELAY_NS))
         if name == HELLO_TIMER and self.phase is Phase.HELLO and now < self._heard_at + HELLO_DEADLINE_NS:
-            self._out.append(fx.SetTimer(name=HELLO_TIMER, at=self._heard_at + HELLO_DEADLINE_NS))  # a slow line, but it moves
+            self._out.append(
+                fx.SetTimer(name=HELLO_TIMER, at=self._heard_at + HELLO_DEADLINE_NS)
+            )  # a slow line, but it moves
         elif name == HELLO_TIMER and self.phase is Phase.HELLO and self.view is not None:
             missing = tuple(i for i in self.view.members if i not in {h.node_id for h in self._hellos.values()})
             heard = [hello.node_id for hello in self._hellos.values()]
@@ -130,8 +130,6 @@ class Replication(EntryLog):
         out = list(self._out)
         self._out.clear()
         return out
-
-    # ---- views ------------------------------------------------------------------------------------------------------
 
     def _view_changed(self, view: group.View, now: int) -> None:
         self._abandon_view()
@@ -184,7 +182,11 @@ class Replication(EntryLog):
         by = agreed or self.file
         own = ((self.identity.node, counted_by(by)),) if by is not None else ()
         if agreed is None:
-            others = tuple(pair for pair in self.counts if pair[0] != self.identity.node and pair[1] != own[0][1]) if own else ()
+            others = (
+                tuple(pair for pair in self.counts if pair[0] != self.identity.node and pair[1] != own[0][1])
+                if own
+                else ()
+            )
             return {"settings_epoch": 0, "counts": (*own, *others)}
         return {
             "counts": own,
@@ -195,7 +197,9 @@ class Replication(EntryLog):
         }
 
     def _admitted(self) -> tuple[str, ...]:
-        known = [each for each in self.state.nodes.values() if is_present(each.presence) or each.presence is Presence.LOST]
+        known = [
+            each for each in self.state.nodes.values() if is_present(each.presence) or each.presence is Presence.LOST
+        ]
         return tuple(sorted({self.identity.boot_id, *(each.boot_id for each in known if each.id and each.boot_id)}))
 
     @property
@@ -217,8 +221,6 @@ class Replication(EntryLog):
         self.view = self._outbox.room = None
         self.phase = Phase.NO_VIEW
         self._out.append(fx.Report(severity="critical", code="engine-gone", fields={"cause": event.cause}))
-
-    # ---- delivery ---------------------------------------------------------------------------------------------------
 
     def _lost(self, event: group.SubmissionLost) -> None:
         message = self._outbox.lost(event.token)
@@ -261,8 +263,6 @@ class Replication(EntryLog):
                 pass
             case _:
                 self._entry(sender, message, mine=mine)
-
-    # ---- hellos, plan, snapshot -------------------------------------------------------------------------------------
 
     def _hello(self, sender: int, hello: Hello) -> None:
         if hello.node_id != sender or self.view is None:
@@ -365,9 +365,7 @@ class Replication(EntryLog):
     def _start_from(self, state: ReplicatedState) -> None:
         assert self.view is not None and self._plan is not None
         self.changes += 1
-        self._out += goes_down(
-            state, self.identity.node, self.identity.boot_id, self._hellos, self._plan.source
-        )
+        self._out += goes_down(state, self.identity.node, self.identity.boot_id, self._hellos, self._plan.source)
         idle = tuple(name for name, hello in sorted(self.strangers.items()) if not hello.synced)
         establish(state, self._plan, self.view, self._inflated_hellos(), self.identity.nodes, idle)
         self.has_state = True
@@ -425,8 +423,6 @@ class Replication(EntryLog):
         if self.phase is Phase.SYNCED:
             self._send_waiting()
             self._acknowledge()
-
-    # ---- the disk ---------------------------------------------------------------------------------------------------
 
     def _watch_disk(self, now: int) -> None:
         """A disk that neither takes a write nor refuses it: this member holds the others up, and must go."""

@@ -42,7 +42,9 @@ def note_begin(owed: Owed, request: ActionRequest) -> None:
     promoted, here = meta.get("notify_promoted_uname", "").split(), (request.node, request.resource)
     for there, notice in list(owed.items()):
         about = notice.request
-        is_news = about.operation in ("promote", "demote") and (about.operation == "promote") != (about.node in promoted)
+        is_news = about.operation in ("promote", "demote") and (about.operation == "promote") != (
+            about.node in promoted
+        )
         if is_news and there != here and plain(about.resource) == plain(request.resource):
             owed[there] = Notice(about, tuple(sorted({*notice.to, here})))
 
@@ -117,7 +119,9 @@ def _newcomers(owed: Owed, pending: Iterable[ActionRequest], request: ActionRequ
     return {
         (one.node, one.resource)
         for one in begun
-        if one.operation == "start" and one.meta.get("notify") == "true" and plain(one.resource) == plain(request.resource)
+        if one.operation == "start"
+        and one.meta.get("notify") == "true"
+        and plain(one.resource) == plain(request.resource)
     }
 
 
@@ -145,10 +149,11 @@ def _as_promoted(request: ActionRequest, instance: Instance) -> ActionRequest:
     node, resource = instance
     names, nodes = (request.meta[f"notify_promoted_{what}"].split() for what in ("resource", "uname"))
     named = {"notify_promote_resource": names[nodes.index(node)], "notify_promote_uname": node}
-    return msgspec.structs.replace(request, node=node, executor=node, resource=resource, operation="promote", meta=request.meta | named)
+    return msgspec.structs.replace(
+        request, node=node, executor=node, resource=resource, operation="promote", meta=request.meta | named
+    )
 
 
-# ---- changes without a result ----------------------------------------------------------------------------------------
 # What happens to a clone's instances without a result that says so, and yet the others are to be told.
 #
 # - They end with their node. While the fencing's own transition lasts, its graph tells the others. If the DC dies before that, or plans
@@ -173,7 +178,9 @@ class InstanceAlive(msgspec.Struct, frozen=True, array_like=True):
 Lives = MutableMapping[Instance, InstanceAlive]
 
 
-def note_life(lives: Lives, owed: Owed, request: ActionRequest, result: ActionResult, *, introduces: bool = True) -> None:
+def note_life(
+    lives: Lives, owed: Owed, request: ActionRequest, result: ActionResult, *, introduces: bool = True
+) -> None:
     """An operation has ended. `introduces`: all members know the rule for instances that are found."""
     here, operation, rc = (request.node, request.resource), request.operation, result.rc
     if request.interval_ms or result.status != COMPLETE or operation not in _TELLING:
@@ -189,7 +196,9 @@ def note_life(lives: Lives, owed: Owed, request: ActionRequest, result: ActionRe
             _introduce(lives, owed, here)
         elif before is not None and before.is_promoted != life.is_promoted:
             everybody = _siblings(lives, here) | {here: before}
-            owed[here] = Notice(_as_asked("promote" if life.is_promoted else "demote", here, life, everybody), tuple(sorted(everybody)))
+            owed[here] = Notice(
+                _as_asked("promote" if life.is_promoted else "demote", here, life, everybody), tuple(sorted(everybody))
+            )
 
 
 def _introduce(lives: Lives, owed: Owed, here: Instance) -> None:
@@ -220,16 +229,24 @@ def _siblings(lives: Lives, instance: Instance) -> dict[Instance, InstanceAlive]
     return {other: life for other, life in sorted(lives.items()) if other != instance and plain(other[1]) == name}
 
 
-def _as_asked(operation: str, instance: Instance, life: InstanceAlive, everybody: dict[Instance, InstanceAlive]) -> ActionRequest:
+def _as_asked(
+    operation: str, instance: Instance, life: InstanceAlive, everybody: dict[Instance, InstanceAlive]
+) -> ActionRequest:
     """The request that there would have been. `everybody`: as they were before."""
     was_promoted = everybody[instance].is_promoted
     promoted = [each for each, its in everybody.items() if its.is_promoted]
     unpromoted = [each for each, its in everybody.items() if not its.is_promoted]
     lists: dict[str, Iterable[Instance]] = {
-        "active": everybody, "promoted": promoted, "master": promoted, "unpromoted": unpromoted, "slave": unpromoted,
-        "start": (), "promote": (instance,) if operation == "promote" else (), "stop": (instance,) if operation == "stop" else (),
+        "active": everybody,
+        "promoted": promoted,
+        "master": promoted,
+        "unpromoted": unpromoted,
+        "slave": unpromoted,
+        "start": (),
+        "promote": (instance,) if operation == "promote" else (),
+        "stop": (instance,) if operation == "stop" else (),
         "demote": (instance,) if was_promoted else (),
-    }  # fmt: skip
+    }
     meta = dict(life.request.meta)
     for what, instances in lists.items():
         named = sorted((_label(each, everybody[each].request), each[0]) for each in instances)
@@ -240,6 +257,10 @@ def _as_asked(operation: str, instance: Instance, life: InstanceAlive, everybody
 
 def _label(instance: Instance, request: ActionRequest) -> str:
     """The instance with its number, as the plan of its last operation called it."""
-    names, nodes = (request.meta.get(f"notify_{request.operation}_{what}", "").split() for what in ("resource", "uname"))
+    names, nodes = (
+        request.meta.get(f"notify_{request.operation}_{what}", "").split() for what in ("resource", "uname")
+    )
     found = zip(names, nodes, strict=False)
-    return next((name for name, node in found if node == instance[0] and plain(name) == plain(instance[1])), instance[1])
+    return next(
+        (name for name, node in found if node == instance[0] and plain(name) == plain(instance[1])), instance[1]
+    )

@@ -16,7 +16,9 @@ WAITING_MAX = 20_000  # entries kept until this node may send
 FLOW_TIMER = "replication-flow"
 FLOW_RETRY_NS = 20 * MILLISECOND  # before the engine is given more of what had to wait
 FULL = "too many entries wait"
-NO_ROOM = frozenset({FULL, "left", "overflow"})  # causes of a loss after which the same, said again at once, would be lost again
+NO_ROOM = frozenset(
+    {FULL, "left", "overflow"}
+)  # causes of a loss after which the same, said again at once, would be lost again
 
 
 class Outbox:
@@ -76,7 +78,6 @@ def _submitted_bytes(output: Output) -> int:
     return 0
 
 
-# ---- envelopes -------------------------------------------------------------------------------------------------------
 # Messages of the log as the engine carries them: in envelopes, cut where they are long, with a token each.
 # Decided here: how a message is cut and put together again, and which of this node's messages are on their way. Not decided here: what a
 # message means, what follows from its loss. Bounds: a message of `MESSAGE_PARTS_MAX` parts; for each sender one message is being put

@@ -66,7 +66,9 @@ class Replica:
         self.state = state
         self._running = running
         self.agrees = False  # on settings: a release that cannot does not say so in its hello
-        self.proposal: Callable[[], Agreed | None] = lambda: None  # what this node's file says of them, if it is something else
+        self.proposal: Callable[[], Agreed | None] = lambda: (
+            None
+        )  # what this node's file says of them, if it is something else
         self.file: Agreed | None = None  # of this node, as it was at the start
         self.counts: Counts = ()  # by the files, of everybody met since the cluster software was started
         self.strangers: dict[str, Hello] = {}  # members of this view whose state is another cluster's
@@ -103,8 +105,6 @@ class Replica:
         self._saving = Saving(state, promised, self._out)
         self._settings_at = 0  # where the last change of the cluster's settings stands in this view; 0: before it
         self.changes = 0  # grows whenever members, presences, the phase or the DC may have changed
-
-    # ---- what others ask --------------------------------------------------------------------------------------------
 
     @property
     def electorate(self) -> Electorate:
@@ -199,8 +199,6 @@ class Replica:
         """Nothing of this view waits for commitment."""
         return self.is_synced and self.committed == self.index and not self._outbox.waiting
 
-    # ---- who may change the configuration, and who is DC ------------------------------------------------------------
-
     def _maybe_lineage(self) -> None:
         """May this view change the configuration? A majority's epoch becomes the lineage at once: it overlaps with every
         other majority. That of the few who are left (the absent are settled) begins with their first change: the absent
@@ -228,9 +226,7 @@ class Replica:
 
     def _all_absent_settled(self) -> bool:
         """A node in its grace is up: its disk counts when its manager is back, its absence when it is fenced."""
-        return all(
-            name in self._synced or writes_no_more(self.state.presence(name)) for name in self.electorate.names
-        )
+        return all(name in self._synced or writes_no_more(self.state.presence(name)) for name in self.electorate.names)
 
     def _maybe_dc(self) -> None:
         if self.dc is not None or self.view is None or self._plan is None:
@@ -238,12 +234,9 @@ class Replica:
         everyone = len(self._synced) == len(self.view.members) - len(self._without)
         previous = self._plan.previous_dc
         if everyone or (
-            self.electorate.has_majority(tuple(self._synced))
-            and (previous is None or previous in self._synced)
+            self.electorate.has_majority(tuple(self._synced)) and (previous is None or previous in self._synced)
         ):
             self.dc = pick_dc(self._synced, previous)
-
-    # ---- leaving a view ---------------------------------------------------------------------------------------------
 
     def _abandon_view(self) -> None:
         """What was not committed in the old view is void; the entries' submitters derive them anew."""
@@ -279,8 +272,6 @@ class Replica:
         self._out.append(fx.Report(severity="error", code="resynchronise", fields={"cause": cause}))
         self._out.append(fx.ToEngine(request=group.Leave()))
         self._out.append(fx.ToEngine(request=group.Join(incarnation=self.identity.incarnation)))
-
-    # ---- sending ----------------------------------------------------------------------------------------------------
 
     def _send(self, message: Message) -> None:
         assert self.view is not None

@@ -67,8 +67,6 @@ class Saving:
         """What is on the disk is not the cluster's: the next start of a view writes all."""
         self._digest = ""
 
-    # ---- the configuration ------------------------------------------------------------------------------------------
-
     def start(self, now: int, *, goes_on: bool) -> int:
         """The starting state of a view; the key by which the disk answers. `goes_on`: entries follow at once, and go to the journal."""
         state = self._state
@@ -104,8 +102,6 @@ class Saving:
             change = entries.encode_change(msgspec.structs.replace(entry, xml=None))
             self._out.append(msgspec.structs.replace(self._generation(key, state.cib.copy()), change=change))
 
-    # ---- marks ------------------------------------------------------------------------------------------------------
-
     def _promise(self, key: int, lineage: int) -> fx.SavePromise:
         self.marked = (self.dirty, self._state.forked)
         return fx.SavePromise(
@@ -126,8 +122,6 @@ class Saving:
         mark = self._promise(self._key(now), self._state.position.lineage)
         self._out.insert(0 if worse and not saves else len(self._out), mark)
 
-    # ---- what runs on who has left ----------------------------------------------------------------------------------
-
     def keep_holders(self, changes: int, now: int) -> None:
         """What a node that left still holds is known to nobody but the others: all of them, and their next managers."""
         if self._presences_seen == changes:
@@ -146,20 +140,24 @@ class Saving:
         the last. The others may leave after it in the same way, and this one be the first to return."""
         state = self._state
         cib = state.cib.copy()
-        for name, resources in sorted(unmanaged(cib.root, parse_integer(status.get_attribute(cib, node, "shutdown") or "") or 0).items()):
+        for name, resources in sorted(
+            unmanaged(cib.root, parse_integer(status.get_attribute(cib, node, "shutdown") or "") or 0).items()
+        ):
             if name == node or state.presence(name) in (Presence.ONLINE, Presence.GRACED):
                 keep_only(cib, name, resources)
                 take_for_arrived(cib, name)
                 mark_holding(cib, name, state.record(name).boot_id)
         others = [record for name, record in state.nodes.items() if name != node and record.id]
-        if all(record.leaving or record.presence is Presence.HOLDING or settled_by(record.presence) is not None for record in others):
+        if all(
+            record.leaving or record.presence is Presence.HOLDING or settled_by(record.presence) is not None
+            for record in others
+        ):
             hold_tickets(cib, node, state.record(node).boot_id)
         if (found := holders(cib)) != self._holders:
             self._save_holders(cib, found, now)
         self._presences_seen = changes
 
 
-# ---- writes under way ------------------------------------------------------------------------------------------------
 # What this node's disk has been given and has not answered: how far the view's entries are durable, and a disk that hangs.
 
 DISK_DEADLINE_NS = 30 * SECOND  # a write that takes longer will not come back
@@ -236,7 +234,6 @@ class DiskWrites:
         return (now - oldest) // SECOND, ()
 
 
-# ---- lost changes ----------------------------------------------------------------------------------------------------
 # What a node had and the cluster did not choose is saved as a fork, and reported.
 
 

@@ -110,11 +110,13 @@ class ReplicatedState(msgspec.Struct, kw_only=True):
     pending: dict[str, entries.ActionRequest] = msgspec.field(default_factory=dict)
     fates: OrderedDict[str, tuple[int, str]] = msgspec.field(default_factory=OrderedDict)
     forked: str = ""
-    owed: dict[Instance, Notice] = msgspec.field(default_factory=dict)  # of whose last operation others have not been told
-    lives: dict[Instance, InstanceAlive] = msgspec.field(default_factory=dict)  # of whose end others would have to be told
+    owed: dict[Instance, Notice] = msgspec.field(
+        default_factory=dict
+    )  # of whose last operation others have not been told
+    lives: dict[Instance, InstanceAlive] = msgspec.field(
+        default_factory=dict
+    )  # of whose end others would have to be told
     lineages: Reaches = ()
-
-    # ---- reading --------------------------------------------------------------------------------------------
 
     @property
     def boot_ids(self) -> dict[str, str]:
@@ -138,7 +140,9 @@ class ReplicatedState(msgspec.Struct, kw_only=True):
         """Nodes that an open request is to switch off as they are. One for a former boot comes to its own end."""
         requests = (fence.request for fence in self.fences.values() if fence.is_open)
         boots = self.boot_ids
-        return frozenset(each.target for each in requests if each.action != "on" and each.boot_id == boots.get(each.target, ""))
+        return frozenset(
+            each.target for each in requests if each.action != "on" and each.boot_id == boots.get(each.target, "")
+        )
 
     def record(self, name: str) -> NodeRecord:
         """The record of a node, made if it was never heard of (remote nodes and removed ones have id 0)."""
@@ -158,8 +162,6 @@ class ReplicatedState(msgspec.Struct, kw_only=True):
         self.nodes, self.fences = other.nodes, other.fences
         self.pending, self.fates, self.owed, self.lives = other.pending, other.fates, other.owed, other.lives
 
-    # ---- bounded tables -------------------------------------------------------------------------------------
-
     def remember_fate(self, request: str, rc: int, message: Said) -> None:
         """Remember how a request has ended. The message is kept in words, so that members of other releases keep the same."""
         if not request:
@@ -176,8 +178,6 @@ class ReplicatedState(msgspec.Struct, kw_only=True):
         for key in [key for key, fence in self.fences.items() if not fence.is_open][:excess]:
             del self.fences[key]
 
-    # ---- snapshot -------------------------------------------------------------------------------------------
-
     def encode(self) -> bytes:
         """The whole state but its position. Equal states have equal encodings."""
         return _encoder.encode(
@@ -185,8 +185,16 @@ class ReplicatedState(msgspec.Struct, kw_only=True):
                 cib=self._cib_bytes(),
                 nodes=tuple(
                     _NodeRow(
-                        r.name, r.id, (Presence.LEFT if r.presence is Presence.HOLDING else r.presence).value, r.boot_id,
-                        r.incarnation, r.feature_set, r.leaving, r.word, r.losses, r.presence is Presence.HOLDING,
+                        r.name,
+                        r.id,
+                        (Presence.LEFT if r.presence is Presence.HOLDING else r.presence).value,
+                        r.boot_id,
+                        r.incarnation,
+                        r.feature_set,
+                        r.leaving,
+                        r.word,
+                        r.losses,
+                        r.presence is Presence.HOLDING,
                     )
                     for _, r in sorted(self.nodes.items())
                 ),

@@ -40,8 +40,6 @@ from .state import NodeRecord
 Marks = dict[str, str]  # attributes of a record
 ASKED_META = "asked_again"  # of a request: such a probe, and when it was planned
 
-# ---- nodes ------------------------------------------------------------------------------------------------------
-
 
 def is_followed(cib: Cib, node: str) -> bool:
     found = status.find_node_state(cib, node)
@@ -110,9 +108,6 @@ def _has_begun_something(own: Element) -> bool:
     return any(may_run(each) and not never_seen(each) for each in own.iterfind("lrm/lrm_resources/lrm_resource"))
 
 
-# ---- resources --------------------------------------------------------------------------------------------------
-
-
 def marks_of(cib: Cib, entry: ActionRequest | ActionResult, *, counts: bool) -> Marks:
     """What the records of a probe or a stop are to say. Asked before it is recorded. That a stop has failed is kept with the probes after
     it: none is tried again before the agent has answered. `counts`: all members know how often it was asked."""
@@ -145,7 +140,12 @@ def _serves(cib: Cib, resource: str, but: str) -> bool:
 
 def _has(cib: Cib, node: str, resource: str) -> bool:
     history = status.find_history(cib, node, resource)
-    return history is not None and len(history) > 0 and may_run(history) and not is_doubtful_stop(cib, node, resource, "stop")
+    return (
+        history is not None
+        and len(history) > 0
+        and may_run(history)
+        and not is_doubtful_stop(cib, node, resource, "stop")
+    )
 
 
 def mark(cib: Cib, entry: ActionRequest | ActionResult, marks: Marks) -> None:

@@ -38,7 +38,12 @@ def unpack(cib: etree._Element, now: int) -> WorkingSet:
 
 
 def schedule(
-    cib: etree._Element, now: int, *, show_scores: bool = False, show_utilization: bool = False, explained: bool = False,
+    cib: etree._Element,
+    now: int,
+    *,
+    show_scores: bool = False,
+    show_utilization: bool = False,
+    explained: bool = False,
 ) -> Schedule:
     """The transition that leads from the CIB's status to what its configuration asks for. The CIB is not modified.
 

@@ -110,8 +110,13 @@ def run(ws: WorkingSet) -> Schedule:
     under_way.adopt(ws)
     graph = under_way.marked(ws, build_graph(ws))
     return Schedule(
-        graph=graph, scores=ws.score_lines or [], rooms=ws.rooms or [],
-        reasons={rsc.id: rsc.reasons for rsc in ws.all_resources if rsc.reasons}, messages=ws.messages, working_set=ws)
+        graph=graph,
+        scores=ws.score_lines or [],
+        rooms=ws.rooms or [],
+        reasons={rsc.id: rsc.reasons for rsc in ws.all_resources if rsc.reasons},
+        messages=ws.messages,
+        working_set=ws,
+    )
 
 
 def _early_actions(ws: WorkingSet) -> None:
@@ -202,7 +207,6 @@ def schedule_actions(ws: WorkingSet) -> None:
         create_actions(ws, rsc)
 
 
-# ---- the four kinds of resources -------------------------------------------------------------------------------------
 # One row of methods for each, in the order of `ResourceVariant`. With the table every stage can ask the kind of a resource.
 
 METHODS[:] = [

@@ -43,7 +43,7 @@ from quorate.model.store.requests import (
     Revoke,
     TransactionDone,
     Unavailable,
-)  # fmt: skip
+)
 
 from . import claims
 from .effects import Answer
@@ -99,11 +99,13 @@ class StoreClients:
         """How many are held."""
         return len(self._log.table.found(claims.PREFIX, claims.END))
 
-    # ---- questions --------------------------------------------------------------------------------------------------
-
     def ask(self, asked: Asked, now: int, can: Able) -> Iterator[Answer]:
         request, client = asked.request, asked.number
-        is_known = can.is_renewable if isinstance(request, Renew | Grant) else can.is_readable or not isinstance(request, Read | Claims)
+        is_known = (
+            can.is_renewable
+            if isinstance(request, Renew | Grant)
+            else can.is_readable or not isinstance(request, Read | Claims)
+        )
         if can.closed or not is_known:
             yield Answer(client, Unavailable(can.closed or "starting"))
             return
@@ -114,7 +116,9 @@ class StoreClients:
                 yield Answer(client, Refused(code="many-leases"))
             case Grant():
                 yield Answer(client, self._grant(request.ttl_ms))
-            case Read() | Claims() if self._log.count == self._log.length or (isinstance(request, Read) and not request.is_fresh):
+            case Read() | Claims() if self._log.count == self._log.length or (
+                isinstance(request, Read) and not request.is_fresh
+            ):
                 yield Answer(client, self._read(request))
             case Read() | Claims():
                 self._reads.append((self._log.length, client, request, now))
@@ -147,7 +151,10 @@ class StoreClients:
             return Found(revision=table.revision, rows=table.found(request.key, request.end))
         start, end = (claims.key(request.name), b"") if request.name else (claims.PREFIX, claims.END)
         rows = table.found(start, end)
-        told = [claims.told(key[len(claims.PREFIX) :].decode(errors="replace"), row, is_mine=self._is_here(row)) for key, row in rows]
+        told = [
+            claims.told(key[len(claims.PREFIX) :].decode(errors="replace"), row, is_mine=self._is_here(row))
+            for key, row in rows
+        ]
         return Held(tuple(told))
 
     def _is_here(self, row: KeyValue) -> bool:
@@ -168,9 +175,9 @@ class StoreClients:
         return lease is not None and not lease.is_ending and lease.lease.ttl_ms == 0 and not self._is_releasing(name)
 
     def _is_releasing(self, name: str) -> bool:
-        return name in self.unsure or any(isinstance(each.about, Release) and each.about.name == name for each in self.open())
-
-    # ---- changes ----------------------------------------------------------------------------------------------------
+        return name in self.unsure or any(
+            isinstance(each.about, Release) and each.about.name == name for each in self.open()
+        )
 
     def open(self) -> Iterator[OpenChange]:
         yield from self.waiting
@@ -239,8 +246,6 @@ class StoreClients:
     def _claimed(self, request: Claim | Release) -> Claimed:
         row = self._log.table.rows.get(claims.key(request.name))
         return claims.told(request.name, row, is_mine=row is not None and row.value == self._value(request))
-
-    # ---- time -------------------------------------------------------------------------------------------------------
 
     def settle(self, now: int, why: str, lost_since: int | None) -> Iterator[Answer]:
         """Who has waited long enough. `why`: nothing can be changed now, since `lost_since`."""

@@ -25,7 +25,9 @@ class DisabledStore(Store):
 
     def __init__(self, node: str, other: str, boot: str, disk: str, crew: Crew, now: int) -> None:
         super().__init__(node, other, boot, disk, Image(crew=crew), None, 0, now, broken=DISABLED)
-        self._forwarded: dict[int, tuple[Release, int]] = {}  # by the number of the question, with the time at which it was asked
+        self._forwarded: dict[
+            int, tuple[Release, int]
+        ] = {}  # by the number of the question, with the time at which it was asked
 
     def handle(self, event: Event, now: int) -> list[Effect]:
         effects: list[Effect] = []
@@ -47,13 +49,24 @@ class DisabledStore(Store):
 
     def _build_hello(self) -> StoreHello:
         return StoreHello(
-            view=self._view, node=self.node, boot=self.boot, disk=self.disk, cluster=0, crew=self.log.crew, length=0, digest=0,
-            is_unbroken=False, is_aside=True, rules=RULES,
-        )  # fmt: skip
+            view=self._view,
+            node=self.node,
+            boot=self.boot,
+            disk=self.disk,
+            cluster=0,
+            crew=self.log.crew,
+            length=0,
+            digest=0,
+            is_unbroken=False,
+            is_aside=True,
+            rules=RULES,
+        )
 
     def _on_request(self, number: int, request: Request, now: int) -> Effect:
         if isinstance(request, Claim) and request.holder:
-            return Answer(number, Unavailable("leaving"))  # the only code at which the guardians of all releases stop their jobs
+            return Answer(
+                number, Unavailable("leaving")
+            )  # the only code at which the guardians of all releases stop their jobs
         if not isinstance(request, Release) or not self._is_both or len(self._forwarded) >= OPEN_MAX:
             return Answer(number, Unavailable(DISABLED))
         holder = request.holder or ""

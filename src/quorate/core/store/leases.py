@@ -48,9 +48,12 @@ class Leases:
 
     def due(self) -> list[int]:
         return [
-            number for number, each in self.counted.items()
-            if each.lease.ttl_ms and not each.is_ending and self.age - each.renewed_at >= each.lease.ttl_ms * MILLISECOND
-        ]  # fmt: skip
+            number
+            for number, each in self.counted.items()
+            if each.lease.ttl_ms
+            and not each.is_ending
+            and self.age - each.renewed_at >= each.lease.ttl_ms * MILLISECOND
+        ]
 
     def ends(self, number: int) -> None:
         """Note that this node asks for the end of a lease. From here on it is not renewed."""

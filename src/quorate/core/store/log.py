@@ -65,13 +65,16 @@ class StoreLog:
 
     def image(self) -> Image:
         return self.table.image(
-            cluster=self.cluster, crew=self.crew, count=self.count, digest=self.digest, tail=tuple(self._tail), accepted=self.accepted
+            cluster=self.cluster,
+            crew=self.crew,
+            count=self.count,
+            digest=self.digest,
+            tail=tuple(self._tail),
+            accepted=self.accepted,
         )
 
     def uncommitted(self) -> Iterable[Entry]:
         return map(decode, self._tail)
-
-    # ---- towards the disk -------------------------------------------------------------------------------------------
 
     def append(self, entry: bytes, now: int) -> Save:
         self._tail.append(entry)
@@ -87,7 +90,9 @@ class StoreLog:
     def join(self, image: Image, now: int) -> Replace:
         """Begin to save another node's state in place of this one's. It counts when it is saved."""
         length = image.count + len(image.tail)
-        return Replace(self._begin(Saving(length=length, began_at=now, image=image, crew=image.crew, is_all=True)), image)
+        return Replace(
+            self._begin(Saving(length=length, began_at=now, image=image, crew=image.crew, is_all=True)), image
+        )
 
     def rewrite(self, now: int) -> Replace:
         """Everything that was on its way, too."""
@@ -122,8 +127,6 @@ class StoreLog:
         self._number += 1
         self.saves[self._number] = saving
         return self._number
-
-    # ---- what is committed ------------------------------------------------------------------------------------------
 
     def commit(self) -> tuple[Entry, TransactionDone | Refused, list[Event]]:
         """The next entry."""

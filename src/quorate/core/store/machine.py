@@ -78,7 +78,16 @@ class Store:
     without it."""
 
     def __init__(
-        self, node: str, other: str, boot: str, disk: str, image: Image, mark: UnbrokenMark | None, fresh: int, now: int, broken: str = ""
+        self,
+        node: str,
+        other: str,
+        boot: str,
+        disk: str,
+        image: Image,
+        mark: UnbrokenMark | None,
+        fresh: int,
+        now: int,
+        broken: str = "",
     ) -> None:
         self.node, self.other, self.boot, self.disk = node, other, boot, disk
         self.log, self.leases = StoreLog(image), Leases(now)
@@ -110,7 +119,9 @@ class Store:
         self._is_broken_since: int | None = None  # the disk
         self._disk_why = "disk"
         self._leaves = ""  # why this node wants to step aside; it can only while the other is here
-        self._releases: dict[tuple[str, str], bytes] = {}  # the values of claims that the other, disabled store has released
+        self._releases: dict[
+            tuple[str, str], bytes
+        ] = {}  # the values of claims that the other, disabled store has released
         self._has_failed = False
         self._out: list[Effect] = []
         self._follow_leases()
@@ -170,11 +181,13 @@ class Store:
         """Why nothing can be answered; "": it can be, or only has to be waited for."""
         if self.is_aside or self.mode is Mode.CLOSED:
             return self.reason
-        if self.is_readable or self.mode is Mode.MEETING or crew.may_go_on_alone(self.disk, self.log.crew, is_unbroken=self.is_unbroken):
+        if (
+            self.is_readable
+            or self.mode is Mode.MEETING
+            or crew.may_go_on_alone(self.disk, self.log.crew, is_unbroken=self.is_unbroken)
+        ):
             return ""
         return "never-met" if not self.log.crew.disks else "may-be-old"
-
-    # ---- views ------------------------------------------------------------------------------------------------------
 
     def _viewed(self, event: Viewed, now: int) -> None:
         self._view, self._hellos, self._pieces, self._releases = event.view, {}, [], {}
@@ -193,10 +206,20 @@ class Store:
         self._owes_hello = False
         log = self.log
         hello = StoreHello(
-            view=self._view, node=self.node, boot=self.boot, disk=self.disk, cluster=log.cluster, crew=log.crew, length=log.length,
-            digest=log.digest, is_unbroken=self.is_unbroken, held_for_off=self._held_for_off, is_aside=self.is_aside, rules=RULES,
+            view=self._view,
+            node=self.node,
+            boot=self.boot,
+            disk=self.disk,
+            cluster=log.cluster,
+            crew=log.crew,
+            length=log.length,
+            digest=log.digest,
+            is_unbroken=self.is_unbroken,
+            held_for_off=self._held_for_off,
+            is_aside=self.is_aside,
+            rules=RULES,
             fresh=self._fresh,
-        )  # fmt: skip
+        )
         self._out.append(Send(hello))
 
     def _meet(self, now: int) -> None:
@@ -206,11 +229,18 @@ class Store:
             self.mode = Mode.WAITS  # and goes on alone
             self._note("warning", "shunned", node=self.other)
             return
-        self._met, self._knows_met, self._is_gone, self._held_for_off = theirs.boot, self.known.boot == theirs.boot, False, ""
+        self._met, self._knows_met, self._is_gone, self._held_for_off = (
+            theirs.boot,
+            self.known.boot == theirs.boot,
+            False,
+            "",
+        )
         self._is_off = False
         self._told(self.known)  # it may have come since the hello
         if theirs.is_aside and not mine.is_aside:
-            if theirs.crew.disks == (theirs.disk,) and theirs.crew.generation > mine.crew.generation:  # it has gone on without this disk
+            if (
+                theirs.crew.disks == (theirs.disk,) and theirs.crew.generation > mine.crew.generation
+            ):  # it has gone on without this disk
                 self.mode, self.reason = Mode.CLOSED, "may-be-old"
                 self._set_unbroken(False)
                 return
@@ -225,8 +255,11 @@ class Store:
             self._note("error", "closed", cause=why)
             return
         is_same = source.crew.disks and (source.cluster, source.crew, source.length, source.digest) == (
-            joiner.cluster, joiner.crew, joiner.length, joiner.digest
-        )  # fmt: skip
+            joiner.cluster,
+            joiner.crew,
+            joiner.length,
+            joiner.digest,
+        )
         self._is_fork = mine.crew.disks == (mine.disk,) and theirs.crew.disks == (theirs.disk,)
         if source is mine:
             if not source.crew.disks:  # a new store
@@ -255,7 +288,11 @@ class Store:
     def _send_image(self) -> None:
         data = encode_image(self.log.image())
         for at in range(0, len(data), PIECE_BYTES):
-            self._out.append(Send(ImagePiece(view=self._view, data=data[at : at + PIECE_BYTES], is_last=at + PIECE_BYTES >= len(data))))
+            self._out.append(
+                Send(
+                    ImagePiece(view=self._view, data=data[at : at + PIECE_BYTES], is_last=at + PIECE_BYTES >= len(data))
+                )
+            )
 
     def _joined(self) -> None:
         """Tell the other node that this one has the state of the source on disk."""
@@ -266,10 +303,13 @@ class Store:
     def _pair(self) -> tuple[str, ...]:
         return crew.pair(self._hellos[self.node], self._hellos[self.other])
 
-    # ---- messages ---------------------------------------------------------------------------------------------------
-
     def _heard(self, message: between.Message, is_own: bool, now: int) -> None:
-        if self.is_aside and message.view == self._view and isinstance(message, Have) and self.disk not in message.crew.disks:
+        if (
+            self.is_aside
+            and message.view == self._view
+            and isinstance(message, Have)
+            and self.disk not in message.crew.disks
+        ):
             self.is_released = True
         if isinstance(message, between.ReleaseClaim) and message.view == self._view:
             self._on_release(message, now)
@@ -303,8 +343,6 @@ class Store:
                 self._other_aside(now)
             case _:
                 pass
-
-    # ---- the disk ---------------------------------------------------------------------------------------------------
 
     def _saved(self, number: int, now: int) -> None:
         counted, lineage = self.log.count, self.log.crew
@@ -359,7 +397,9 @@ class Store:
             self._set_unbroken(True)
             if self.mode is Mode.MEETING and len(self._hellos) == 2:
                 is_source = crew.source(self._hellos[self.node], self._hellos[self.other]).node == self.node
-                self._out.append(Send(Take(view=self._view, crew=new) if is_source else Have(view=self._view, crew=new)))
+                self._out.append(
+                    Send(Take(view=self._view, crew=new) if is_source else Have(view=self._view, crew=new))
+                )
 
     def _not_saved(self, event: NotSaved, now: int) -> None:
         saving = self.log.saves.get(event.number)
@@ -393,8 +433,6 @@ class Store:
         if self._may_step_aside():
             self._step_aside(why, now)
 
-    # ---- alone ------------------------------------------------------------------------------------------------------
-
     def _told(self, known: ManagerKnows) -> None:
         """A boot that is off stays off, whatever comes later: so this cannot race with a view."""
         if known.has_left and not self.known.has_left:
@@ -416,9 +454,15 @@ class Store:
 
     def _on_release(self, message: between.ReleaseClaim, now: int) -> None:
         """Delete a claim for the other node, whose store is disabled. If that is not possible now, its holder asks again."""
-        if self.mode is not Mode.ALONE or self._is_broken_since is not None or (message.name, message.holder) in self._releases:
+        if (
+            self.mode is not Mode.ALONE
+            or self._is_broken_since is not None
+            or (message.name, message.holder) in self._releases
+        ):
             return
-        value = self._releases[message.name, message.holder] = claims.value(claims.ClaimHolder(self.other, self._met, message.holder))
+        value = self._releases[message.name, message.holder] = claims.value(
+            claims.ClaimHolder(self.other, self._met, message.holder)
+        )
         row = self.log.table.rows.get(claims.key(message.name))
         if row is not None and row.value == value:
             self.clients.waiting.append(OpenChange(0, Transacted(claims.released(message.name, value)), now))
@@ -447,7 +491,9 @@ class Store:
     def _set_unbroken(self, is_unbroken: bool) -> None:
         self.is_unbroken = is_unbroken and not self.is_aside
         generation = self.log.crew.generation
-        mark = UnbrokenMark(boot=self.boot, generation=generation, met=self._met, is_gone=self._is_gone, is_off=self._is_off)
+        mark = UnbrokenMark(
+            boot=self.boot, generation=generation, met=self._met, is_gone=self._is_gone, is_off=self._is_off
+        )
         self._out.append(SetMark(mark if self.is_unbroken else None))
 
     def why_no_loss(self) -> str:
@@ -470,13 +516,13 @@ class Store:
         given_up = Crew(max(image.crew.generation + 1, event.at_ms // 1000), (self.disk,))
         image = msgspec.structs.replace(image, accepted=given_up.generation)
         revision, cluster = max(image.revision, event.at_ms), image.cluster or self._fresh + 1
-        self._out.append(self.log.join(msgspec.structs.replace(image, crew=given_up, revision=revision, cluster=cluster), now))
+        self._out.append(
+            self.log.join(msgspec.structs.replace(image, crew=given_up, revision=revision, cluster=cluster), now)
+        )
         if self.mode is Mode.WAITS:
             self.mode = Mode.GOING
         else:
             self._out.append(Rejoin())  # and then it is the source
-
-    # ---- the log ----------------------------------------------------------------------------------------------------
 
     def _open(self, now: int) -> None:
         """Both have the same state and the crew of both on disk."""
@@ -524,8 +570,6 @@ class Store:
     def _count(self, lease: Lease) -> None:
         if (lease.node, lease.boot) == (self.node, self.boot):
             self.leases.add(lease)
-
-    # ---- what comes next by itself ----------------------------------------------------------------------------------
 
     def _go_on(self, now: int) -> None:
         if self._leaves and self.mode is Mode.BOTH:

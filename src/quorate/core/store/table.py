@@ -33,7 +33,7 @@ from quorate.model.store.entries import (
     Transacted,
     Transaction,
     is_within,
-)  # fmt: skip
+)
 from quorate.model.store.requests import Refused, TransactionDone
 from quorate.model.store.won import Won
 
@@ -57,11 +57,23 @@ class KeyTable:
         self._coming_bytes = sum(_size(*row) for row in self.coming.items())
         self._won = {key for key, row in self.rows.items() if row.is_won}
 
-    def image(self, *, cluster: int, crew: Crew, count: int, digest: int, tail: tuple[bytes, ...], accepted: int = 0) -> Image:
+    def image(
+        self, *, cluster: int, crew: Crew, count: int, digest: int, tail: tuple[bytes, ...], accepted: int = 0
+    ) -> Image:
         return Image(
-            cluster=cluster, crew=crew, count=count, digest=digest, tail=tail, revision=self.revision, rows=dict(self.rows),
-            leases=dict(self.leases), accepted=accepted, restore=self.restore, parts=self.parts, coming=dict(self.coming),
-        )  # fmt: skip
+            cluster=cluster,
+            crew=crew,
+            count=count,
+            digest=digest,
+            tail=tail,
+            revision=self.revision,
+            rows=dict(self.rows),
+            leases=dict(self.leases),
+            accepted=accepted,
+            restore=self.restore,
+            parts=self.parts,
+            coming=dict(self.coming),
+        )
 
     def found(self, key: bytes, end: bytes = b"") -> tuple[tuple[bytes, KeyValue], ...]:
         if not end:
@@ -110,7 +122,11 @@ class KeyTable:
             done = TransactionDone(revision=0, succeeded=True)
         else:
             gone = {number for number in entry.numbers if number in self.leases}
-            gone |= {lease.number for lease in self.leases.values() if entry.boot and (lease.node, lease.boot) == (entry.node, entry.boot)}
+            gone |= {
+                lease.number
+                for lease in self.leases.values()
+                if entry.boot and (lease.node, lease.boot) == (entry.node, entry.boot)
+            }
             for number in sorted(gone):
                 del self.leases[number]
             for key in sorted(key for number in gone for key in self._keys_of.get(number, ())):
@@ -131,7 +147,10 @@ class KeyTable:
             self._coming_bytes += _size(key, value) - (_size(key, self.coming[key]) if key in self.coming else 0)
             self.coming[key] = value
         unleased = self._keys_of.get(0, set())
-        if len(self.rows) - len(unleased) + len(self.coming) > KEYS_MAX or self._leased_bytes + self._coming_bytes > BYTES_MAX:
+        if (
+            len(self.rows) - len(unleased) + len(self.coming) > KEYS_MAX
+            or self._leased_bytes + self._coming_bytes > BYTES_MAX
+        ):
             self.restore, self.coming, self._coming_bytes = 0, {}, 0
             return "full"
         if part.is_last:
@@ -151,7 +170,10 @@ class KeyTable:
         if any(put.lease and put.lease not in known for put in puts):
             return "no-lease"
         keys = {put.key for put in puts if put.key not in self.rows}
-        more = sum(len(put.value) - len(self.rows[put.key].value) if put.key in self.rows else _size(put.key, put.value) for put in puts)
+        more = sum(
+            len(put.value) - len(self.rows[put.key].value) if put.key in self.rows else _size(put.key, put.value)
+            for put in puts
+        )
         is_full = keys and len(self.rows) + len(keys) > KEYS_MAX or more > 0 and self._bytes + more > BYTES_MAX
         return "full" if is_full or len(known) > max(LEASES_MAX, len(self.leases)) else ""
 

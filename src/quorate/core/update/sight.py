@@ -60,7 +60,13 @@ def words_in(state: ReplicatedState, nodes: Collection[str]) -> dict[str, OrderR
 
 
 def sight_of(
-    state: ReplicatedState, members: Collection[str], online: Collection[str], now: int, *, is_idle: bool, waited_s: int = 0
+    state: ReplicatedState,
+    members: Collection[str],
+    online: Collection[str],
+    now: int,
+    *,
+    is_idle: bool,
+    waited_s: int = 0,
 ) -> UpdateFacts:
     """Read from the state what the next step of an update depends on. `online` are the members that have the state of this view. Others may
     be here, too: for a moment after each change of the view, and while their manager is replaced. `now` is in wall seconds, with their

@@ -59,7 +59,9 @@ def with_run(updates: Updates, run: UpdateRun) -> Updates:
     if run.step not in (UpdateStep.DONE, UpdateStep.ABANDONED):
         return replace(updates, run=run)
     kept = replace(run, boots={}, serving=(), emptied="", doubt="")
-    return replace(updates, run=None, earlier=(*updates.earlier, kept)[-EARLIER_MAX:] if run.is_agreed else updates.earlier)
+    return replace(
+        updates, run=None, earlier=(*updates.earlier, kept)[-EARLIER_MAX:] if run.is_agreed else updates.earlier
+    )
 
 
 def enter(run: UpdateRun, step: UpdateStep, wall: int, **changes: Any) -> UpdateRun:
@@ -76,7 +78,15 @@ def _stop(run: UpdateRun, sight: UpdateFacts, cause: Said, *, keeps_empty: bool 
     stops = (*run.stops, cause)[-STOPS_MAX:]
     if run.is_ending and not keeps_empty:
         return enter(run, UpdateStep.ABANDONED, sight.wall, stops=stops)
-    return enter(run, UpdateStep.STOPPED, sight.wall, stops=stops, emptied=run.node if keeps_empty else "", doubt="", is_ending=False)
+    return enter(
+        run,
+        UpdateStep.STOPPED,
+        sight.wall,
+        stops=stops,
+        emptied=run.node if keeps_empty else "",
+        doubt="",
+        is_ending=False,
+    )
 
 
 def _word(run: UpdateRun, sight: UpdateFacts, node: str) -> OrderResult | None:
@@ -91,9 +101,6 @@ def _is_late(run: UpdateRun, sight: UpdateFacts) -> bool:
 
 def _problem(word: OrderResult) -> str:
     return word.problem[:TEXT_MAX]
-
-
-# ---- doubts ---------------------------------------------------------------------------------------------------------
 
 
 def trouble(sight: UpdateFacts, boots: Mapping[str, str] | None = None, but: str = "") -> Said:
@@ -134,9 +141,6 @@ def _doubted(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
     return replace(run, doubt=doubt) if doubt else None
 
 
-# ---- all nodes at once ----------------------------------------------------------------------------------------------
-
-
 def _answers(run: UpdateRun, sight: UpdateFacts) -> dict[str, OrderResult] | UpdateRun | None:
     """The words of all nodes that are left, when all have done the step; or the run, stopped; or None while it waits."""
     words = {}
@@ -157,7 +161,11 @@ def _unanswered(run: UpdateRun, sight: UpdateFacts, node: str, word: OrderResult
         return say("update.silent", node=node) if sight.waited_s > ANSWER_S else ""
     if word.outcome == "failed":
         return say("update.told", node=node, problem=_problem(word))
-    return say("update.slow", node=node, seconds=run.options.timeout_s) if word.outcome != "done" and _is_late(run, sight) else ""
+    return (
+        say("update.slow", node=node, seconds=run.options.timeout_s)
+        if word.outcome != "done" and _is_late(run, sight)
+        else ""
+    )
 
 
 def _surveying(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
@@ -166,7 +174,9 @@ def _surveying(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
         return words
     found = {node: word.survey for node, word in words.items() if word.survey is not None}
     turns = tuple(
-        replace(turn, packages=found[turn.node].count, has_work=has_work(found[turn.node], run.options)) if turn.node in found else turn
+        replace(turn, packages=found[turn.node].count, has_work=has_work(found[turn.node], run.options))
+        if turn.node in found
+        else turn
         for turn in run.turns
     )
     return enter(run, UpdateStep.FETCHING if run.is_agreed else UpdateStep.PLANNED, sight.wall, turns=turns)
@@ -175,9 +185,6 @@ def _surveying(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
 def _fetching(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
     words = _answers(run, sight)
     return enter(run, UpdateStep.WAITING, sight.wall, is_fetched=True) if isinstance(words, dict) else words
-
-
-# ---- between two nodes ----------------------------------------------------------------------------------------------
 
 
 def minutes_left(between: tuple[int, int], minute: int) -> int:
@@ -195,25 +202,43 @@ def _minutes_needed(run: UpdateRun) -> int:
 
 
 def _waiting(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
-    turn = next((each for each in run.left if each.is_suspect), None) or next((each for each in run.left if each.has_work), None)
+    turn = next((each for each in run.left if each.is_suspect), None) or next(
+        (each for each in run.left if each.has_work), None
+    )
     if turn is None:
         turns = tuple(replace(each, is_done=True) for each in run.turns)
-        return enter(run, UpdateStep.FINISHING, sight.wall, turns=turns, node="", emptied="", serving=sight.serving, boots=sight.boots)
+        return enter(
+            run,
+            UpdateStep.FINISHING,
+            sight.wall,
+            turns=turns,
+            node="",
+            emptied="",
+            serving=sight.serving,
+            boots=sight.boots,
+        )
     keeps_empty = bool(run.emptied)
     if run.options.between is not None and minutes_left(run.options.between, sight.minute) < _minutes_needed(run):
-        return _stop(run, sight, say("update.window-over", node=turn.node), keeps_empty=keeps_empty) if run.has_begun else None
+        return (
+            _stop(run, sight, say("update.window-over", node=turn.node), keeps_empty=keeps_empty)
+            if run.has_begun
+            else None
+        )
     if cause := trouble(sight):
         return _stop(run, sight, cause, keeps_empty=keeps_empty)
     if turn.node not in sight.nodes:
         return _stop(run, sight, say("update.missing", node=turn.node))
     if not sight.is_idle:
         is_late = run.options.between is None and _is_late(run, sight)
-        return _stop(run, sight, say("update.restless", seconds=run.options.timeout_s), keeps_empty=keeps_empty) if is_late else None
-    begun = enter(run, UpdateStep.CLEARING, sight.wall, node=turn.node, boots=sight.boots, serving=sight.serving, has_begun=True)
+        return (
+            _stop(run, sight, say("update.restless", seconds=run.options.timeout_s), keeps_empty=keeps_empty)
+            if is_late
+            else None
+        )
+    begun = enter(
+        run, UpdateStep.CLEARING, sight.wall, node=turn.node, boots=sight.boots, serving=sight.serving, has_begun=True
+    )
     return _turned(begun, began_at=sight.wall, is_tried=False, interruptions=0)
-
-
-# ---- one node -------------------------------------------------------------------------------------------------------
 
 
 def _is_suspect(run: UpdateRun) -> bool:
@@ -224,7 +249,11 @@ def _clearing(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
     word = _word(run, sight, run.node)
     if cause := trouble(sight, run.boots) or _unanswered(run, sight, run.node, word):
         return _stop(run, sight, cause, keeps_empty=bool(run.emptied))
-    return enter(run, UpdateStep.EMPTYING, sight.wall, emptied=run.node) if word is not None and word.outcome == "done" else None
+    return (
+        enter(run, UpdateStep.EMPTYING, sight.wall, emptied=run.node)
+        if word is not None and word.outcome == "done"
+        else None
+    )
 
 
 def _emptying(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
@@ -255,7 +284,9 @@ def _installing(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
     if word is not None and outcome == "interrupted":
         return _once_more(run, sight, word)
     if outcome == "skipped":
-        is_whole = not run.stops and run.turn is not None and not run.turn.interruptions  # else an earlier try may have left something
+        is_whole = (
+            not run.stops and run.turn is not None and not run.turn.interruptions
+        )  # else an earlier try may have left something
         untouched = _turned(run, is_suspect=False) if is_whole else run
         cause = run.doubt or say("update.was-abandoned" if run.is_ending else "update.booted", node=node)
         return _stop(untouched, sight, cause, keeps_empty=not is_whole)
@@ -276,7 +307,9 @@ def _once_more(run: UpdateRun, sight: UpdateFacts, word: OrderResult) -> UpdateR
         return _stop(run, sight, say("update.interrupted", node=run.node), keeps_empty=True)
     if not sight.is_idle and not _is_late(run, sight):
         return _doubted(run, sight)
-    return _turned(enter(run, UpdateStep.INSTALLING, sight.wall, boots={**run.boots, run.node: word.boot_id}), interruptions=1)
+    return _turned(
+        enter(run, UpdateStep.INSTALLING, sight.wall, boots={**run.boots, run.node: word.boot_id}), interruptions=1
+    )
 
 
 def _checking(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
@@ -285,7 +318,9 @@ def _checking(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
         return _stop(run, sight, cause, keeps_empty=True)
     if word is None or word.outcome != "done":
         return _doubted(run, sight)
-    return _turned(enter(run, UpdateStep.RETURNING, sight.wall, emptied=""), is_tried=not run.doubt and not run.is_ending)
+    return _turned(
+        enter(run, UpdateStep.RETURNING, sight.wall, emptied=""), is_tried=not run.doubt and not run.is_ending
+    )
 
 
 def _returning(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
@@ -314,11 +349,10 @@ def _watching(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
     if not sight.is_idle and not _is_late(run, sight):
         return None
     done = _turned(run, is_done=True, is_suspect=False, ended_at=sight.wall)
-    is_held = sum(turn.is_done for turn in done.turns) == run.options.hold_after and any(turn.has_work for turn in done.left)
+    is_held = sum(turn.is_done for turn in done.turns) == run.options.hold_after and any(
+        turn.has_work for turn in done.left
+    )
     return enter(done, UpdateStep.HELD if is_held else UpdateStep.WAITING, sight.wall, node="")
-
-
-# ---- the end --------------------------------------------------------------------------------------------------------
 
 
 def _finishing(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
@@ -351,9 +385,6 @@ _STEPS: dict[UpdateStep, Callable[[UpdateRun, UpdateFacts], UpdateRun | None]] =
     UpdateStep.FINISHING: _finishing,
     UpdateStep.STOPPED: _stopped,
 }
-
-
-# ---- reboots that the system asks for -------------------------------------------------------------------------------
 
 
 def _reboot_turn(updates: Updates, sight: UpdateFacts) -> Updates | None:

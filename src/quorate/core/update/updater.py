@@ -41,9 +41,13 @@ class Task(enum.Enum):
 
 
 FIRST_TASKS = {
-    UpdateStep.SURVEYING: Task.SURVEY, UpdateStep.FETCHING: Task.FETCH, UpdateStep.CLEARING: Task.CLEAR, UpdateStep.INSTALLING: Task.LEAVE,
-    UpdateStep.CHECKING: Task.CHECK, UpdateStep.WATCHING: Task.VERIFY,
-}  # fmt: skip
+    UpdateStep.SURVEYING: Task.SURVEY,
+    UpdateStep.FETCHING: Task.FETCH,
+    UpdateStep.CLEARING: Task.CLEAR,
+    UpdateStep.INSTALLING: Task.LEAVE,
+    UpdateStep.CHECKING: Task.CHECK,
+    UpdateStep.WATCHING: Task.VERIFY,
+}
 
 
 class TaskResult(msgspec.Struct, frozen=True, kw_only=True):
@@ -114,11 +118,17 @@ class Updater:
     def _is_meant(self, run: UpdateRun) -> bool:
         if run.step in OF_ALL:
             return any(turn.node == self.node for turn in run.left)
-        return run.node == self.node and run.step in FIRST_TASKS and (run.step is not UpdateStep.WATCHING or bool(run.options.check))
+        return (
+            run.node == self.node
+            and run.step in FIRST_TASKS
+            and (run.step is not UpdateStep.WATCHING or bool(run.options.check))
+        )
 
     def _taken(self, run: UpdateRun) -> UpdateJob:
         survey = self.job.survey if self.job.run == run.id else None
-        job = UpdateJob(key=run.key, run=run.id, boot_id=self._boot_id, options=run.options, survey=survey, outcome="working")
+        job = UpdateJob(
+            key=run.key, run=run.id, boot_id=self._boot_id, options=run.options, survey=survey, outcome="working"
+        )
         if run.step is UpdateStep.INSTALLING and self._is_void(run):
             return replace(job, outcome="skipped")
         if run.step in (UpdateStep.FETCHING, UpdateStep.INSTALLING) and survey is None:
@@ -132,7 +142,12 @@ class Updater:
         job = replace(self.job, notes=(*self.job.notes, *result.notes))
         if result.problem:
             is_out = task in (Task.LEAVE, Task.INSTALL, Task.REBOOT, Task.CONFIRM)
-            self.job = replace(job, task=Task.JOIN if is_out else None, outcome="failed", problem=job.problem or result.problem[:TEXT_MAX])
+            self.job = replace(
+                job,
+                task=Task.JOIN if is_out else None,
+                outcome="failed",
+                problem=job.problem or result.problem[:TEXT_MAX],
+            )
         elif task is Task.LEAVE:
             self.job = replace(job, task=Task.INSTALL)
         elif task is Task.INSTALL:

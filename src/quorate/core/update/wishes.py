@@ -23,7 +23,9 @@ def granted(updates: Updates, wish: UpdateChange, sight: UpdateFacts, user: str)
         return say("update.no-run")
     if wish.verb == "abandon":
         is_away = run.step in _AWAY
-        return with_run(updates, replace(run, is_ending=True) if is_away else enter(run, UpdateStep.ABANDONED, sight.wall))
+        return with_run(
+            updates, replace(run, is_ending=True) if is_away else enter(run, UpdateStep.ABANDONED, sight.wall)
+        )
     if wish.verb == "begin":
         after = _begun(run, wish, sight) if run.step is UpdateStep.PLANNED else say("update.no-run")
     else:
@@ -42,7 +44,9 @@ def _planned(updates: Updates, wish: UpdateChange, sight: UpdateFacts, user: str
     if cause := trouble(sight):
         return say("update.not-well", cause=cause)
     turns = tuple(Turn(node=name) for name in nodes)
-    run = UpdateRun(id=wish.run, by=wish.by or user, began_at=sight.wall, step_at=sight.wall, turns=turns, options=wish.options)
+    run = UpdateRun(
+        id=wish.run, by=wish.by or user, began_at=sight.wall, step_at=sight.wall, turns=turns, options=wish.options
+    )
     return replace(updates, run=run)
 
 
@@ -65,4 +69,10 @@ def _resumed(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | Said:
     if cause := trouble(sight):
         return say("update.not-well", cause=cause)
     is_anew = not run.is_fetched or (run.turn is not None and run.turn.is_suspect)
-    return enter(run, UpdateStep.SURVEYING if is_anew else UpdateStep.WAITING, sight.wall, has_begun=False, is_fetched=not is_anew)
+    return enter(
+        run,
+        UpdateStep.SURVEYING if is_anew else UpdateStep.WAITING,
+        sight.wall,
+        has_begun=False,
+        is_fetched=not is_anew,
+    )

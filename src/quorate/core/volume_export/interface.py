@@ -9,8 +9,6 @@ from typing import Union
 
 import msgspec
 
-# ---- what the kernel has ---------------------------------------------------------------------------------------------
-
 
 class Table(enum.Enum):
     """The device-mapper table of a front: what is behind the device that clients have."""
@@ -64,7 +62,6 @@ class Facts(msgspec.Struct, frozen=True, kw_only=True):
         return self.table is Table.FAIL and not self.is_open
 
 
-# ---- events ----------------------------------------------------------------------------------------------------------
 # What the keeper of a node tells a front's machine. Each comes with `now` (BOOTTIME ns) as the second argument of `handle`.
 # The keeper looks once a second at least, also while a step is under way: a longer silence means that this node stood still.
 
@@ -112,7 +109,6 @@ class TimerFired(msgspec.Struct, frozen=True, kw_only=True):
 Event = Union[Asked, Looked, Done, Resized, TimerFired]
 
 
-# ---- effects ---------------------------------------------------------------------------------------------------------
 # Of the steps one is under way at a time; its end is told as `Done`.
 
 
@@ -205,7 +201,6 @@ class LogLine(msgspec.Struct, frozen=True, kw_only=True):
 Effect = Union[Step, AgentAnswer, SetTimer, LogLine]
 
 
-# ---- an agent's environment ------------------------------------------------------------------------------------------
 # What a promotable clone's environment says of its instances (`notify=true`). Source: Pacemaker's CRM_meta_notify_*.
 
 _PREFIX = "OCF_RESKEY_CRM_meta_"

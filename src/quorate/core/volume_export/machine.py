@@ -62,7 +62,9 @@ class Front:
     """The state machine of one front; `handle` returns what to do. `facts`: what the kernel has when the keeper begins; what waits in it
     then has an unknown past."""
 
-    def __init__(self, me: str, peers: Sequence[str], facts: Facts, now: int, *, hold_limit_ns: int = HOLD_LIMIT_NS) -> None:
+    def __init__(
+        self, me: str, peers: Sequence[str], facts: Facts, now: int, *, hold_limit_ns: int = HOLD_LIMIT_NS
+    ) -> None:
         self.me = me
         self._peers = deque(peers)  # the next to be asked stands first
         self.facts = facts
@@ -107,8 +109,6 @@ class Front:
         out, self._out = self._out, []
         return out
 
-    # ---- the agent's actions ----------------------------------------------------------------------------------------
-
     def _asked(self, event: Asked) -> None:
         if event.action == "monitor":
             code, reason = monitored(self.facts, self.goal, self.fault, is_attached=self._pause_ns == RETRY_NS)
@@ -129,7 +129,11 @@ class Front:
         """The goal after an agent's action, or None if the action changes nothing here."""
         match event.action:
             case "start":
-                if self.facts.exists and (self.goal.want is Want.REAL or not event.owner) and self.goal.want is not Want.GONE:
+                if (
+                    self.facts.exists
+                    and (self.goal.want is Want.REAL or not event.owner)
+                    and self.goal.want is not Want.GONE
+                ):
                     return self.goal  # it runs already
                 return Goal(Want.REMOTE, event.owner) if event.owner else Goal(Want.CLOSED)
             case "stop":
@@ -163,8 +167,6 @@ class Front:
             self._out.append(AgentAnswer(number=self._waiting.number, code=code, reason=reason))
             self._waiting = None
 
-    # ---- what happens -----------------------------------------------------------------------------------------------
-
     def _wake(self, slept_ns: int, now: int) -> None:
         """Go on after this node stood still. Meanwhile the others may have taken the disks, and clients repeated what waits here, or what
         this node's kernel is just sending on and the owner will refuse."""
@@ -189,7 +191,9 @@ class Front:
         if self.facts.table is Table.REMOTE:
             self._is_spent, self.known.found = True, False
             self.facts = msgspec.structs.replace(self.facts, session_works=False)
-            self._out.append(LogLine(severity="warning", text=f"the way to the volume on {self.facts.session or 'the peer'} is lost"))
+            self._out.append(
+                LogLine(severity="warning", text=f"the way to the volume on {self.facts.session or 'the peer'} is lost")
+            )
         elif self.facts.table is Table.REAL:
             self.fault = "the volume gives errors: look at its RAID set, and at who has the right to its disks"
             self._out.append(LogLine(severity="error", text=self.fault))
@@ -212,10 +216,14 @@ class Front:
         elif event.why:
             self._failed(step, event.why, now)
         elif event.facts == before and not isinstance(step, Find):
-            self._failed(step, f"the step {step} has changed nothing", now)  # else it would be taken again without a pause
+            self._failed(
+                step, f"the step {step} has changed nothing", now
+            )  # else it would be taken again without a pause
         elif isinstance(step, Find):
             if self._former is not None and self._former.owner == step.owner:
-                self._out.append(LogLine(severity="warning", text=f"{step.owner} has kept the volume: requests go there again"))
+                self._out.append(
+                    LogLine(severity="warning", text=f"{step.owner} has kept the volume: requests go there again")
+                )
                 self._turn_to(self._former)
             elif self.goal.want in (Want.CLOSED, Want.HOLD) and self.facts.is_closed and not self.fault:
                 self._turn_to(Goal(Want.REMOTE, step.owner))
@@ -224,7 +232,9 @@ class Front:
             self._pause_ns = RETRY_NS
 
     def _failed(self, step: Step | None, why: str, now: int) -> None:
-        is_seeking = isinstance(step, Find) and self.goal.want in (Want.CLOSED, Want.HOLD) and step.owner != self.goal.owner
+        is_seeking = (
+            isinstance(step, Find) and self.goal.want in (Want.CLOSED, Want.HOLD) and step.owner != self.goal.owner
+        )
         if is_seeking and self._former is not None:
             self._pause_ns = RETRY_NS  # its owner may be back at any moment
         if not is_seeking and step != next_step(self.me, self.goal, self.facts, self.known):
@@ -255,10 +265,10 @@ class Front:
     def _close(self, why: str) -> None:
         if not self.known.must_close:
             self.known.must_close = True
-            self._out.append(LogLine(severity="warning", text=f"the clients' sessions are closed, and what waits fails: {why}"))
+            self._out.append(
+                LogLine(severity="warning", text=f"the clients' sessions are closed, and what waits fails: {why}")
+            )
         self._rests_until = 0
-
-    # ---- the way there ----------------------------------------------------------------------------------------------
 
     def _go_on(self, now: int, *, is_seen: bool) -> None:
         self._watch_hold(now, is_seen=is_seen)

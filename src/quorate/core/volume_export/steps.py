@@ -154,7 +154,6 @@ def _to_remote(owner: str, facts: Facts, known: Known) -> Step | None:
     return None if facts.is_open else OpenSessions()
 
 
-# ---- an agent's actions ----------------------------------------------------------------------------------------------
 # When an action is done, and what a monitor says. Codes are those of OCF.
 
 
@@ -192,5 +191,8 @@ def monitored(facts: Facts, goal: Goal, fault: str, *, is_attached: bool) -> tup
     if goal.want is Want.REAL:
         return ExitCode.FAILED_PROMOTED, "the volume is not served"
     if goal.want is Want.REMOTE and not is_attached and facts.state is not State.REMOTE:
-        return ExitCode.DEGRADED, f"there is no way to the volume on {goal.owner}: look at the network between the controllers"
+        return (
+            ExitCode.DEGRADED,
+            f"there is no way to the volume on {goal.owner}: look at the network between the controllers",
+        )
     return ExitCode.OK, ""

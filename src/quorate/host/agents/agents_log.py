@@ -113,12 +113,13 @@ def _entries(text: str) -> Iterator[tuple[str, str, str]]:
         yield entry[0], entry[1], entry[2]
 
 
-# ---- systemd's journal -----------------------------------------------------------------------------------------------
 # What a systemd unit wrote before its start failed. systemd itself says only that the unit has failed.
 
 
 JOURNAL_LINES_MAX = 5
-JOURNAL_PATIENCE_S = 1.0  # the cluster waits for it before it tries another node; a journal in memory answers in some milliseconds
+JOURNAL_PATIENCE_S = (
+    1.0  # the cluster waits for it before it tries another node; a journal in memory answers in some milliseconds
+)
 
 
 async def journal_lines(loop: Loop, environment: Mapping[str, str], unit: str, since: int) -> str:
@@ -127,12 +128,24 @@ async def journal_lines(loop: Loop, environment: Mapping[str, str], unit: str, s
     if program is None:
         return ""
     ended: asyncio.Future[Exit] = asyncio.get_running_loop().create_future()
-    argv = (program, "--quiet", "--no-pager", "--output=cat", f"--lines={JOURNAL_LINES_MAX}", f"--since=@{since}", f"_SYSTEMD_UNIT={unit}")
+    argv = (
+        program,
+        "--quiet",
+        "--no-pager",
+        "--output=cat",
+        f"--lines={JOURNAL_LINES_MAX}",
+        f"--since=@{since}",
+        f"_SYSTEMD_UNIT={unit}",
+    )
     try:
         process = RunningProcess(
-            loop, argv, environment, directory=Path("/"), timeout_s=JOURNAL_PATIENCE_S,
+            loop,
+            argv,
+            environment,
+            directory=Path("/"),
+            timeout_s=JOURNAL_PATIENCE_S,
             on_exit=lambda exit: None if ended.done() else ended.set_result(exit),
-        )  # fmt: skip
+        )
     except SpawnError:
         return ""
     try:

@@ -26,7 +26,9 @@ class NoBundleKey(SaidError):
     """The container must not start: nobody could connect to it."""
 
 
-def prepare(effect: RunAgent, key_of: KeyOf | None, directory: Path = Path(bundles.KEYS), run: Path | None = None) -> None:
+def prepare(
+    effect: RunAgent, key_of: KeyOf | None, directory: Path = Path(bundles.KEYS), run: Path | None = None
+) -> None:
     """Write the key of a bundle's node at a start, and remove it at a stop. Called before any action of an agent. Raises NoBundleKey.
     `run` is the run directory, whose reserve is used if there is no room."""
     node = effect.meta.get(bundles.NODE, "")

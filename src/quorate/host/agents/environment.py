@@ -36,7 +36,9 @@ EMPTY_LIST = " "  # an empty list of a notification is one blank, so that agents
 
 def shared_environment(settings: AgentSettings, inherited: Mapping[str, str]) -> dict[str, str]:
     """What every agent gets, whatever its class."""
-    environment = {name: value for name, value in python.without_variables(inherited).items() if name not in _NOT_INHERITED}
+    environment = {
+        name: value for name, value in python.without_variables(inherited).items() if name not in _NOT_INHERITED
+    }
     environment |= _SHARED
     commands = str(settings.command_directory)
     path = [part for part in environment.get("PATH", PATH_DEFAULT).split(":") if part and part != commands]

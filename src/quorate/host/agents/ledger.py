@@ -103,14 +103,22 @@ class Ledger:
         wanted = os.fsencode(f"{MARK}={_plain(str(self.directory))}\t")
         for pid in (int(name) for name in os.listdir("/proc") if name.isdigit()):
             try:
-                if not _may_be_agent(pid) or read_user(pid) != os.getuid():  # any user can put a mark into an environment
+                if (
+                    not _may_be_agent(pid) or read_user(pid) != os.getuid()
+                ):  # any user can put a mark into an environment
                     continue
                 environment = Path(f"/proc/{pid}/environ").read_bytes().split(b"\0")
                 command = Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")
             except OSError:
                 continue  # it has exited, or belongs to another user
-            fields = next((kernel.decode_name(entry).split("\t")[1:] for entry in environment if entry.startswith(wanted)), [])
-            if len(fields) == 3 and not fields[0].startswith(self._prefix) and os.fsencode(fields[2].rpartition(" ")[0]) in command:
+            fields = next(
+                (kernel.decode_name(entry).split("\t")[1:] for entry in environment if entry.startswith(wanted)), []
+            )
+            if (
+                len(fields) == 3
+                and not fields[0].startswith(self._prefix)
+                and os.fsencode(fields[2].rpartition(" ")[0]) in command
+            ):
                 yield fields[1], fields[2], pid, start_time(pid) or 0
 
     def _running(self, path: Path) -> tuple[str, str, int, int] | None:

@@ -33,7 +33,9 @@ AT_ONCE_MAX = 4
 HANGING_MAX = 8
 _BYTES_MAX = 4 * 1024 * 1024
 _READ_BYTES = 64 * 1024
-_PROGRAM = "import sys; sys.path.append(sys.argv.pop(1)); from quorate.host.slowness.look import main; main(sys.argv[1:])"
+_PROGRAM = (
+    "import sys; sys.path.append(sys.argv.pop(1)); from quorate.host.slowness.look import main; main(sys.argv[1:])"
+)
 _LOOK = msgspec.json.Decoder(WaitSample)
 
 

@@ -93,7 +93,6 @@ def fence_plan(
     return AgentCommand(argv=(path,), environment=fence_environment(shared), stdin=fence_input(options))
 
 
-# ---- metadata --------------------------------------------------------------------------------------------------------
 # Metadata of init scripts, from the comment at their head, and of systemd units. They have no parameters.
 # Source: Linux Standard Base, "Comment Conventions for Init Scripts".
 

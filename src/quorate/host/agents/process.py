@@ -63,7 +63,9 @@ class SpawnError(SaidError):
 
 def spawn_error(program: str, number: int) -> SpawnError:
     missing, forbidden = number in (errno.ENOENT, errno.ENOTDIR), number in (errno.EACCES, errno.EPERM)
-    return SpawnError(say("reasons.cannot-execute", program=program, error=os.strerror(number)), missing=missing, forbidden=forbidden)
+    return SpawnError(
+        say("reasons.cannot-execute", program=program, error=os.strerror(number)), missing=missing, forbidden=forbidden
+    )
 
 
 class _Output(msgspec.Struct):
@@ -256,7 +258,9 @@ class _Groups:
         except (ProcessLookupError, PermissionError):
             return False
         now = time.clock_gettime(time.CLOCK_BOOTTIME)
-        if now - self._read_at > _SCAN_S or group not in self._asked:  # one that is new may have begun after the last look
+        if (
+            now - self._read_at > _SCAN_S or group not in self._asked
+        ):  # one that is new may have begun after the last look
             self._read_at, self._acting = now, frozenset(self._read())
             self._asked = {group, *(self._asked if len(self._asked) < _ASKED_MAX else ())}
         return group in self._acting
@@ -298,8 +302,11 @@ def spawn(
         else:
             source, sink = _pipe(opened)
             os.write(sink, stdin)
-        actions = [(os.POSIX_SPAWN_DUP2, source, 0), (os.POSIX_SPAWN_DUP2, output_write, 1),
-                   (os.POSIX_SPAWN_DUP2, errors_write, 2)]  # fmt: skip
+        actions = [
+            (os.POSIX_SPAWN_DUP2, source, 0),
+            (os.POSIX_SPAWN_DUP2, output_write, 1),
+            (os.POSIX_SPAWN_DUP2, errors_write, 2),
+        ]
         pid = _spawn_in(directory, argv, environment, actions)
     except BaseException as error:
         for descriptor in opened:
@@ -342,10 +349,24 @@ def _spawn_in(
 
 def _exec(argv: Sequence[str], environment: Mapping[str, str], actions: list[tuple[int, int, int]]) -> int:
     try:
-        return os.posix_spawn(argv[0], list(argv), environment, file_actions=actions, setpgroup=0,
-                              setsigmask=(), setsigdef=_DEFAULT_SIGNALS)  # fmt: skip
+        return os.posix_spawn(
+            argv[0],
+            list(argv),
+            environment,
+            file_actions=actions,
+            setpgroup=0,
+            setsigmask=(),
+            setsigdef=_DEFAULT_SIGNALS,
+        )
     except OSError as error:
         if error.errno != errno.ENOEXEC:
             raise
-    return os.posix_spawn("/bin/sh", ["/bin/sh", *argv], environment, file_actions=actions, setpgroup=0,
-                          setsigmask=(), setsigdef=_DEFAULT_SIGNALS)  # a script without "#!"  # fmt: skip
+    return os.posix_spawn(
+        "/bin/sh",
+        ["/bin/sh", *argv],
+        environment,
+        file_actions=actions,
+        setpgroup=0,
+        setsigmask=(),
+        setsigdef=_DEFAULT_SIGNALS,
+    )  # a script without "#!"

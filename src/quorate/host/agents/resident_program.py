@@ -77,7 +77,9 @@ def main() -> None:
             move(group)
         answer = act(agent, asked["action"], asked["environment"])
         if group:
-            move(os.path.dirname(os.path.dirname(group)))  # `services/NAME` lies in the group that this process comes from
+            move(
+                os.path.dirname(os.path.dirname(group))
+            )  # `services/NAME` lies in the group that this process comes from
         answers.write(json.dumps(answer).encode() + b"\n")
 
 

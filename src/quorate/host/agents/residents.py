@@ -93,7 +93,9 @@ class ResidentRun(RunningProcess):
     """One action of a resident: it is over with the answer. Killed, or too late, it ends as a process of its own does.
     `on_free`: the resident can be used again. Raises BrokenPipeError if that has ended before it could begin."""
 
-    def __init__(self, loop: Loop, resident: Resident, request: bytes, on_free: Callable[[], None], **more: Any) -> None:
+    def __init__(
+        self, loop: Loop, resident: Resident, request: bytes, on_free: Callable[[], None], **more: Any
+    ) -> None:
         self._resident, self._on_free = resident, on_free
         self._has_ended = False  # the resident, and with it this action
         super().__init__(loop, (), {}, **more)
@@ -146,11 +148,15 @@ class Residents:
     def __init__(self, loop: Loop, environment: Mapping[str, str], directory: Path) -> None:
         self._loop, self._environment, self._directory = loop, environment, directory
         self._idle: dict[Path, list[Resident]] = defaultdict(list)
-        self._all: dict[Path, list[Resident]] = defaultdict(list)  # with those that are at work, and some that have ended
+        self._all: dict[Path, list[Resident]] = defaultdict(
+            list
+        )  # with those that are at work, and some that have ended
         self._loading: set[Path] = set()
         self._able: dict[Path, tuple[int, bool]] = {}
 
-    def run(self, program: Path, action: str, environment: Mapping[str, str], group: str = "", **more: Any) -> ResidentRun | None:
+    def run(
+        self, program: Path, action: str, environment: Mapping[str, str], group: str = "", **more: Any
+    ) -> ResidentRun | None:
         """Run an action in a resident. None: no resident is free for it. `group`: the service's control group, for an action that may bring
         it to life. `more`: as for RunningProcess."""
         state = self._state(program)

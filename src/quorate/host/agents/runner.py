@@ -124,8 +124,6 @@ class AgentRunner:
     def running(self) -> int:
         return len(self._running) + len(self._tasks) + len(self._reloading)
 
-    # ---- resource agents -------------------------------------------------------------------------------------------
-
     def _run_agent(self, effect: fx.RunAgent, is_resolved: bool = False) -> None:
         """Run an action of a resource agent. `is_resolved`: the operation has the name under which the agent knows it."""
         try:
@@ -236,7 +234,11 @@ class AgentRunner:
             elif effect.operation == "stop" and rc == OCF_OK:
                 self.services.runs_in(effect.resource, "")
             is_failed_start = effect.operation == "start" and rc != OCF_OK and not missing
-            said = await agents_log.journal_lines(self._loop, self._shared, operation.unit, wall) if is_failed_start else ""
+            said = (
+                await agents_log.journal_lines(self._loop, self._shared, operation.unit, wall)
+                if is_failed_start
+                else ""
+            )
             if is_failed_start and not said:
                 reason = f"{reason}: see `journalctl -u {operation.unit}`"
             return ev.AgentExited(key=effect.key, rc=rc, missing=missing, reason=reason, errors=said)
@@ -255,8 +257,6 @@ class AgentRunner:
         task = self._tasks[effect.key] = asyncio.ensure_future(run())
         task.add_done_callback(ended)
 
-    # ---- fence agents ----------------------------------------------------------------------------------------------
-
     def _run_fence_agent(self, effect: fx.RunFenceAgent) -> None:
         try:
             found = with_secrets(self._secrets, effect.device, effect.parameters)
@@ -268,8 +268,6 @@ class AgentRunner:
             self._answer(ev.AgentExited(key=effect.key, rc=OCF_ERROR, **_own(error)))
             return
         self._start(effect.key, plan, effect.action, effect.timeout_ms, revealed(effect.parameters, found))
-
-    # ---- programs --------------------------------------------------------------------------------------------------
 
     def _start(
         self,
@@ -284,7 +282,11 @@ class AgentRunner:
         """Start an agent's process. `hidden`: secrets that the agent is given. What it says is for logs, the status and alerts, so they are
         taken out of that. `logged`: finds what it has said elsewhere than on standard error. `action`: None for fence agents."""
         service = action.resource if action is not None else ""
-        definition = ServiceDefinition.of(action.agent, action.parameters) if action is not None else ServiceDefinition.of("", {})
+        definition = (
+            ServiceDefinition.of(action.agent, action.parameters)
+            if action is not None
+            else ServiceDefinition.of("", {})
+        )
         wall = int(time.time())
         entry, mark = self.ledger.begin(key, f"{plan.argv[0]} {operation}")
 
@@ -299,11 +301,15 @@ class AgentRunner:
             exited = _exited(key, plan, exit, wall, hidden, logged(exit) if logged is not None else "")
             if service and operation == "stop" and exited.rc == OCF_OK and not (exit.timed_out or exit.killed):
                 left_s = max(0.0, (timeout_ms - exit.execution_ms) / 1000)
-                self.services.stopped(service, definition, left_s, lambda remains: self._deliver(_with_remains(exited, remains)))
+                self.services.stopped(
+                    service, definition, left_s, lambda remains: self._deliver(_with_remains(exited, remains))
+                )
                 return
             if action is not None and operation == "monitor":
                 if exited.rc == OCF_NOT_RUNNING and not (action.interval_ms or exit.timed_out or exit.killed):
-                    exited = _contradicted(exited, format_processes(self.services.probed_as_stopped(service, definition)))
+                    exited = _contradicted(
+                        exited, format_processes(self.services.probed_as_stopped(service, definition))
+                    )
                 values = [value for name, value in plan.environment.items() if name.startswith("OCF_RESKEY_")]
                 self._judged(service, exited, values)
                 return
@@ -322,20 +328,32 @@ class AgentRunner:
             brings = bool(service) and operation in BRINGING
             group = self.services.begun(service, definition) if brings else ""
             may_stay = plan.may_stay and entry is not None  # without an entry, only a new process can be found again
-            resident = self._residents.run(Path(plan.argv[0]), operation, environment, group, **watch) if may_stay else None
-            argv = self.services.keeper.command(service, group, plan.argv) if brings and resident is None else list(plan.argv)
+            resident = (
+                self._residents.run(Path(plan.argv[0]), operation, environment, group, **watch) if may_stay else None
+            )
+            argv = (
+                self.services.keeper.command(service, group, plan.argv)
+                if brings and resident is None
+                else list(plan.argv)
+            )
             self._running[key] = resident or RunningProcess(
-                self._loop, argv, environment,
-                directory=self.settings.working_directory, stdin=plan.stdin, **watch,
+                self._loop,
+                argv,
+                environment,
+                directory=self.settings.working_directory,
+                stdin=plan.stdin,
+                **watch,
                 on_killing=partial(self.services.on_killing, service) if brings else None,
-            )  # fmt: skip
+            )
         except SpawnError as error:
             self.ledger.end(entry)
             self._answer(_not_executed(key, error, wall))
             return
         if service:
             is_kept = resident is None and argv != list(plan.argv)
-            self._looks.begun(key, timeout_ms / 1000, partial(self._subject, self._running[key].pid, service, is_kept=is_kept))
+            self._looks.begun(
+                key, timeout_ms / 1000, partial(self._subject, self._running[key].pid, service, is_kept=is_kept)
+            )
 
     def _subject(self, first: int, service: str, *, is_kept: bool) -> Subject:
         return Subject(first, is_kept, str(self.services.groups.of(service) or ""), self.services.first(service))
@@ -345,7 +363,11 @@ class AgentRunner:
         self._deliver(news)
 
     def _on_unit_stopping(self, service: str, state: str) -> None:
-        self._hear(ev.ServiceNews(about="service", name=service, has_crashed=state == "failed", was_stopped=state == "inactive"))
+        self._hear(
+            ev.ServiceNews(
+                about="service", name=service, has_crashed=state == "failed", was_stopped=state == "inactive"
+            )
+        )
 
     def _judged(self, service: str, exited: ev.AgentExited, values: Sequence[str] | None) -> None:
         """Deliver the result of a service's monitor. Of a bad answer soon after an event the core must know whether the whole machine
@@ -356,7 +378,9 @@ class AgentRunner:
             self._deliver(msgspec.structs.replace(exited, is_polled=is_polled) if is_polled else exited)
         else:
             exited = msgspec.structs.replace(exited, is_recovering=self.services.is_recovering(service))
-            self._shutdown.told(lambda stops: self._deliver(msgspec.structs.replace(exited, system_stops=stops) if stops else exited))
+            self._shutdown.told(
+                lambda stops: self._deliver(msgspec.structs.replace(exited, system_stops=stops) if stops else exited)
+            )
 
     def _kill(self, key: str) -> None:
         if key in self._reloading:
@@ -370,8 +394,6 @@ class AgentRunner:
 
     def _answer(self, event: ev.AgentExited | ev.MetadataLoaded) -> None:
         self._loop.call_soon(self._deliver, event)
-
-    # ---- metadata --------------------------------------------------------------------------------------------------
 
     def _load_metadata(self, agent: str, tell: Told) -> None:
         """Load an agent's metadata. `tell` is called with what was found, never from inside this call."""
@@ -425,15 +447,18 @@ class AgentRunner:
 
         try:
             RunningProcess(
-                self._loop, plan.argv, plan.environment, directory=self.settings.working_directory,
-                timeout_s=METADATA_TIMEOUT_S, on_exit=ended, stdin=plan.stdin,
-            )  # fmt: skip
+                self._loop,
+                plan.argv,
+                plan.environment,
+                directory=self.settings.working_directory,
+                timeout_s=METADATA_TIMEOUT_S,
+                on_exit=ended,
+                stdin=plan.stdin,
+            )
         except SpawnError as failure:
             self._loop.call_soon(tell, ev.MetadataLoaded(agent=agent, xml=None, error=str(failure)))
         else:
             self._loading[agent] = [tell]
-
-    # ---- the end ---------------------------------------------------------------------------------------------------
 
     def close(self) -> None:
         """The daemon ends. Actions under way are left to the ledger."""
@@ -447,7 +472,9 @@ class AgentRunner:
 
 def revealed(shown: Mapping[str, str], found: Mapping[str, str]) -> tuple[str, ...]:
     """Values that the parameters only have since their secrets were filled in, the longest first."""
-    return tuple(sorted({value for name, value in found.items() if value and shown.get(name) != value}, key=len, reverse=True))
+    return tuple(
+        sorted({value for name, value in found.items() if value and shown.get(name) != value}, key=len, reverse=True)
+    )
 
 
 def _without(hidden: Sequence[str], text: str) -> str:
@@ -471,7 +498,9 @@ def _exited(key: str, plan: AgentCommand, exit: Exit, wall: int, hidden: Sequenc
         killed=exit.killed,
         alive=exit.survives,
         reason=_without(hidden, reason),
-        output=output if plan.stdin is not None else _without(hidden, output),  # that of a fence agent is a list, which is read
+        output=output
+        if plan.stdin is not None
+        else _without(hidden, output),  # that of a fence agent is a list, which is read
         errors=_without(hidden, errors),
         started_at=wall,
         execution_ms=exit.execution_ms,
@@ -490,7 +519,9 @@ def _not_executed(key: str, error: SpawnError, wall: int) -> ev.AgentExited:
 
 def _with_remains(exited: ev.AgentExited, remains: Remains) -> ev.AgentExited:
     """Add what a stop has left behind to its result. The stop has failed if a process of the service survives, whatever the agent says."""
-    exited = msgspec.structs.replace(exited, ended=format_processes(remains.killed), left=format_processes(remains.left))
+    exited = msgspec.structs.replace(
+        exited, ended=format_processes(remains.killed), left=format_processes(remains.left)
+    )
     if not remains.surviving:
         return exited
     own = _own(SaidError(say("reasons.not-stopped", processes=format_processes(remains.surviving))))

@@ -40,7 +40,9 @@ class Shutdown:
         self._asked_at = now
         argv, environment = (program, "is-system-running"), dict(os.environ)
         try:
-            RunningProcess(self._loop, argv, environment, directory=Path("/"), timeout_s=PATIENCE_S, on_exit=self._answered)
+            RunningProcess(
+                self._loop, argv, environment, directory=Path("/"), timeout_s=PATIENCE_S, on_exit=self._answered
+            )
         except SpawnError:
             return
         self._is_asking = True

@@ -146,7 +146,9 @@ class Systemd:
 
     def remove_override_later(self, asker: UnitOperation, override: Path) -> None:
         self.keep_override(override)
-        self._lingering[override] = asyncio.get_running_loop().call_later(RESTART_S, self.remove_override, asker, override)
+        self._lingering[override] = asyncio.get_running_loop().call_later(
+            RESTART_S, self.remove_override, asker, override
+        )
 
     def keep_override(self, override: Path) -> None:
         if (removal := self._lingering.pop(override, None)) is not None:
@@ -237,7 +239,9 @@ class UnitOperation:
 
     def _write_override(self) -> bool:
         """Write the unit's override file. False: it is there already, or cannot be written."""
-        text = OVERRIDE + (OVERRIDE_OF_SERVICE if self.unit.endswith(SERVICE) else "")  # of a timer systemd would complain
+        text = OVERRIDE + (
+            OVERRIDE_OF_SERVICE if self.unit.endswith(SERVICE) else ""
+        )  # of a timer systemd would complain
         data = text.format(agent=self.agent).encode()
         with contextlib.suppress(OSError):
             if self._override.read_bytes() == data:
@@ -308,10 +312,10 @@ class UnitOperation:
             return f"another unit that {self.unit} needs did not start"
         if job_result == "canceled":
             return f"the start of {self.unit} was cancelled by somebody else"
-        return (f"{self.unit} does not run after its start, without an error: a condition in it is not met, or it has done its work "
-                "(Type=oneshot needs RemainAfterExit=yes)")  # fmt: skip
-
-    # ---- the unit's state ------------------------------------------------------------------------------------------
+        return (
+            f"{self.unit} does not run after its start, without an error: a condition in it is not met, or it has done its work "
+            "(Type=oneshot needs RemainAfterExit=yes)"
+        )
 
     async def look(self) -> UnitState:
         """Ask for the unit's state. Raises SystemdError, for one with the name NoSuchUnit too."""
@@ -356,14 +360,14 @@ class UnitOperation:
 
     async def _next(self, former: UnitState) -> UnitState:
         """The state after some time; sooner when a job has ended."""
-        self.trouble = f"{self.unit} is {former.active} ({former.sub})" + (", a job of it has not ended" if former.job else "")
+        self.trouble = f"{self.unit} is {former.active} ({former.sub})" + (
+            ", a job of it has not ended" if former.job else ""
+        )
         await self._systemd.bus.news(former.seen, self._pause)
         self._pause = min(self._pause * 1.5, POLL_S_MOST)
         return await self.look()
 
     _pause = POLL_S_FIRST
-
-    # ---- questions -------------------------------------------------------------------------------------------------
 
     async def manager(self, member: str, *arguments: str, patience: float = ANSWER_S) -> Any:
         return await self._ask(MANAGER_PATH, MANAGER, member, arguments, patience)

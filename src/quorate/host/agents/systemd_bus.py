@@ -24,7 +24,16 @@ OWN_NAME = "quorate.Node"  # under which other users of the machine cannot send 
 _DBUS_ERROR = "org.freedesktop.DBus.Error."
 _NOBODY = frozenset(
     _DBUS_ERROR + name
-    for name in ("NoReply", "Timeout", "TimedOut", "Disconnected", "ServiceUnknown", "NameHasNoOwner", "NoServer", "LimitsExceeded")
+    for name in (
+        "NoReply",
+        "Timeout",
+        "TimedOut",
+        "Disconnected",
+        "ServiceUnknown",
+        "NameHasNoOwner",
+        "NoServer",
+        "LimitsExceeded",
+    )
 )
 _ENDS = frozenset({"deactivating", "inactive", "failed"})  # states of a unit
 _SPAWN = _DBUS_ERROR + "Spawn."  # the bus tries to start a systemd that is just away
@@ -61,8 +70,9 @@ class SystemdBus:
         from dbus_fast import Message, MessageType
 
         bus = await self._connected()
-        message = Message(destination=SERVICE, path=path, interface=interface, member=member,
-                          signature=signature, body=arguments)  # fmt: skip
+        message = Message(
+            destination=SERVICE, path=path, interface=interface, member=member, signature=signature, body=arguments
+        )
         try:
             reply = await bus.call(message)
         except (OSError, EOFError) as error:
@@ -108,8 +118,6 @@ class SystemdBus:
             self._bus.disconnect()
             self._bus = None
 
-    # ---- the connection --------------------------------------------------------------------------------------------
-
     async def _connected(self) -> Any:
         """The connection to the bus. It is made at the first need: the library costs time and memory that most nodes never need."""
         async with self._connecting:
@@ -143,15 +151,23 @@ class SystemdBus:
 
         rule = f"type='signal',sender='{SERVICE}',interface='{MANAGER}',member='JobRemoved'"
         to_bus = partial(
-            Message, destination="org.freedesktop.DBus", path="/org/freedesktop/DBus", interface="org.freedesktop.DBus",
+            Message,
+            destination="org.freedesktop.DBus",
+            path="/org/freedesktop/DBus",
+            interface="org.freedesktop.DBus",
             flags=MessageFlag.NO_REPLY_EXPECTED,
-        )  # fmt: skip
+        )
         for message in (
             to_bus(member="RequestName", signature="su", body=[OWN_NAME, 0]),
             to_bus(member="AddMatch", signature="s", body=[rule]),
-            Message(destination=SERVICE, path=MANAGER_PATH, interface=MANAGER, member="Subscribe",
-                    flags=MessageFlag.NO_REPLY_EXPECTED),
-        ):  # fmt: skip
+            Message(
+                destination=SERVICE,
+                path=MANAGER_PATH,
+                interface=MANAGER,
+                member="Subscribe",
+                flags=MessageFlag.NO_REPLY_EXPECTED,
+            ),
+        ):
             bus.send(message).add_done_callback(_noted)
         for unit in self._watched:
             self._want(bus, "AddMatch", unit)
@@ -162,8 +178,15 @@ class SystemdBus:
         if bus is None or not bus.connected:
             return  # the next connection is told of all that are watched
         rule = f"type='signal',sender='{SERVICE}',interface='{PROPERTIES}',member='PropertiesChanged',path='{unit}',arg0='{UNIT}'"
-        message = Message(destination="org.freedesktop.DBus", path="/org/freedesktop/DBus", interface="org.freedesktop.DBus",
-                          flags=MessageFlag.NO_REPLY_EXPECTED, member=how, signature="s", body=[rule])  # fmt: skip
+        message = Message(
+            destination="org.freedesktop.DBus",
+            path="/org/freedesktop/DBus",
+            interface="org.freedesktop.DBus",
+            flags=MessageFlag.NO_REPLY_EXPECTED,
+            member=how,
+            signature="s",
+            body=[rule],
+        )
         bus.send(message).add_done_callback(_noted)
 
     def _heard(self, message: Any) -> None:

@@ -44,7 +44,6 @@ def incident_link(book: Book, event: AlertEvent, wall: int) -> str:
     return f"{book.url}{DUTY_PATH}?t={quote(sign(duty, book.key, DUTY))}"
 
 
-# ---- answers ---------------------------------------------------------------------------------------------------------
 # The node's part in answers: makes the links that an alert carries, and checks what comes back.
 # The key is derived from the cluster's key file (with Corosync: from its authkey), read anew each time, so that a change of the key needs
 # no restart: the newest signs, all that the file still holds are believed.

@@ -28,9 +28,17 @@ QUERY_FIELDS_MAX = 20
 MANAGER_SECONDS = 20
 NOTHING_YET = say("entry.nothing-yet")
 ASKING_MAX = 16  # at once, of whom four are heard and the others wait
-_MANAGER = ThreadPoolExecutor(max_workers=4, thread_name_prefix="answers")  # what strangers ask holds up no other work of the process
+_MANAGER = ThreadPoolExecutor(
+    max_workers=4, thread_name_prefix="answers"
+)  # what strangers ask holds up no other work of the process
 TAKEN = say("entry.taken")
-_STATUS = {"malformed": 400, "forged": 403, "foreign": 403, "late": 410, "used": 409}  # by what the manager says of a token
+_STATUS = {
+    "malformed": 400,
+    "forged": 403,
+    "foreign": 403,
+    "late": 410,
+    "used": 409,
+}  # by what the manager says of a token
 _SEND = "Send this answer"  # where nobody knows what it says
 _BUTTONS = {"now": "Take over now", "no": "Do not take over"}
 

@@ -23,9 +23,7 @@ _MAIL_BYTES_MAX = 1024 * 1024
 
 @click.command()
 @click.argument("token", required=False)
-@click.option(
-    "--mail", is_flag=True, help="Read a mail from standard input, and use the token in it."
-)
+@click.option("--mail", is_flag=True, help="Read a mail from standard input, and use the token in it.")
 @config_option
 def answer(token: str | None, mail: bool, config: str | None) -> int:
     """Answer an alert that asks for a decision.
@@ -61,7 +59,12 @@ def takeover(said: tuple[str, str], force: bool, config: str | None) -> int:
     fencing or an arbiter: they must still allow the takeover."""
     word, node = said
     request = protocol.TakeoverAsked(
-        serial=1, request=f"takeover-{os.urandom(8).hex()}", node=node, word=word, client="quorate takeover", forced=force
+        serial=1,
+        request=f"takeover-{os.urandom(8).hex()}",
+        node=node,
+        word=word,
+        client="quorate takeover",
+        forced=force,
     )
     return _send(config, request, f"{word}: taken to the log")
 

@@ -41,7 +41,6 @@ from quorate.model.words import in_words
 from .alert_links import PATH
 from .answering import MANAGER_SECONDS, SOCKET, HttpRequest, Refused, Response, fields, respond
 
-# ---- HTTP ------------------------------------------------------------------------------------------------------------
 # One HTTP request to the receiver of answers, and its answer: h11 reads and writes, nothing here touches a socket.
 
 
@@ -113,9 +112,6 @@ def _request(head: h11.Request) -> HttpRequest:
     except ValueError:
         raise Refused(400, "The address is malformed.") from None
     return HttpRequest(method=head.method.decode("ascii"), path=parts.path, query=fields(parts.query), headers=headers)
-
-
-# ---- the server ------------------------------------------------------------------------------------------------------
 
 
 CONNECTIONS_MAX = 128
@@ -208,9 +204,6 @@ def _page(cluster: str, message: str, token: str, words: str) -> str:
     )
 
 
-# ---- the process ----------------------------------------------------------------------------------------------------
-
-
 def _warm_up() -> None:
     """What is loaded late is loaded now: the user who is left may not be able to read where it lies."""
     for accepted in (b"application/json", b"text/html"):
@@ -235,7 +228,9 @@ async def serve(
     server = None
     if ANSWERS in sockets:
         listening, timeout = let_in(sockets[ANSWERS], CONNECTIONS_MAX), REQUEST_SECONDS if context else None
-        server = await asyncio.start_server(receiver.connected, sock=listening, ssl=context, ssl_handshake_timeout=timeout)
+        server = await asyncio.start_server(
+            receiver.connected, sock=listening, ssl=context, ssl_handshake_timeout=timeout
+        )
     unprivileged.give_up(answers.USER)
     unprivileged.confine("answers", [Need("run", str(where.run))], log)
     ended = asyncio.Event()

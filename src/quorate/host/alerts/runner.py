@@ -40,7 +40,6 @@ from . import launch
 from .alert_links import ANSWER_SECONDS, Links
 from .journal import stamped
 
-# ---- the agents' user ------------------------------------------------------------------------------------------------
 # Whose rights an alert agent gets.
 # The user's name may come from a directory service, which is slow or silent when the network is. So a thread looks it up, and only the
 # alerts wait. A user that was found is kept: an alert about a lost network must not need it.
@@ -124,9 +123,6 @@ class _Accounts:
             then(found)
 
 
-# ---- running agents --------------------------------------------------------------------------------------------------
-
-
 SETPRIV = "/usr/bin/setpriv"
 NOT_RUN = 69  # EX_UNAVAILABLE: told in the report; another call would not help
 _INHERITED = ("PATH", "LANG", "LC_ALL", "LC_CTYPE", "TZ")
@@ -155,7 +151,9 @@ class AlertRunner:
         self._settings = settings
         self._links = links
         self._tell = tell
-        self._refused: set[tuple[str, str]] = set()  # (alert, attribute) that were told; as many as the configuration has
+        self._refused: set[tuple[str, str]] = (
+            set()
+        )  # (alert, attribute) that were told; as many as the configuration has
         self._ledger = Ledger(settings.run_directory / "ledger")
         self._running: dict[str, RunningProcess] = {}
         self._accounts = _Accounts(loop, settings.user)
@@ -171,7 +169,9 @@ class AlertRunner:
             self._start(effect, self._program(effect.path), account)
         except Exception as error:  # nothing in one alert may end the manager: the next one would run it again
             reason, is_late = f"{effect.path} cannot be run: {error}", isinstance(error, _Silent)
-            self._loop.call_soon(self._deliver, ev.AlertExited(key=effect.key, rc=NOT_RUN, timed_out=is_late, reason=reason))
+            self._loop.call_soon(
+                self._deliver, ev.AlertExited(key=effect.key, rc=NOT_RUN, timed_out=is_late, reason=reason)
+            )
 
     def _program(self, path: str) -> Path:
         """One that comes with quorate, by its name, or any by its whole path."""
@@ -309,8 +309,13 @@ def timestamp(form: str, wall_us: int) -> str:
 def as_user(account: pwd.struct_passwd) -> list[str]:
     """The beginning of a command line that gives up root's rights."""
     return [
-        SETPRIV, f"--reuid={account.pw_uid}", f"--regid={account.pw_gid}", "--init-groups", "--inh-caps=-all", "--",
-    ]  # fmt: skip
+        SETPRIV,
+        f"--reuid={account.pw_uid}",
+        f"--regid={account.pw_gid}",
+        "--init-groups",
+        "--inh-caps=-all",
+        "--",
+    ]
 
 
 def launched_as(account: pwd.struct_passwd) -> list[str]:

@@ -90,7 +90,9 @@ class AlertService:
         try:
             answer = self._links.read(request.token)
         except answers.AnswerError as error:
-            if isinstance(request, protocol.AnswerGiven) and clock.now() - self._refused_at > SECOND:  # strangers must not fill the disk
+            if (
+                isinstance(request, protocol.AnswerGiven) and clock.now() - self._refused_at > SECOND
+            ):  # strangers must not fill the disk
                 self._refused_at = clock.now()
                 self._tell("warning", "answer-refused", {"code": error.code, "error": str(error)})
             return reply(event, rc=_RC[error.code], message=error.said, data={"code": error.code})

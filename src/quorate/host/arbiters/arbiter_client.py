@@ -108,7 +108,9 @@ class ArbiterClient:
         if arbiter is None:
             return _silent(question, "no such arbiter is configured").answer
         try:
-            return await asyncio.wait_for(self._driver(arbiter).ask(question), arbiter.timeout_ms / 1000 + MARGIN_SECONDS)
+            return await asyncio.wait_for(
+                self._driver(arbiter).ask(question), arbiter.timeout_ms / 1000 + MARGIN_SECONDS
+            )
         except TimeoutError:
             return _silent(question, f"no answer within {arbiter.timeout_ms} ms").answer
         except (ValueError, OSError, ImportError) as error:
@@ -142,7 +144,6 @@ def _silent(question: Question, detail: str) -> events.ArbiterAnswered:
     )
 
 
-# ---- trying them -----------------------------------------------------------------------------------------------------
 # Tries each arbiter once from this node, whether the cluster runs or not: can it be used, and does it answer?
 # Only looks are taken (`Operation.LOOK`): nothing is granted, nothing is recorded. Drivers are opened outside of a running loop, so that
 # none of them begins, or ends, what it does for a node that runs (a witness would take that for the node's departure).

@@ -46,7 +46,9 @@ class Driver:
         self._waiting[question.key] = future
         try:
             async with asyncio.timeout(self._arbiter.timeout_ms / 1000):
-                await (self._send_when_served(question) if self._arbiter.name.endswith(COMING) else self._send(question))
+                await (
+                    self._send_when_served(question) if self._arbiter.name.endswith(COMING) else self._send(question)
+                )
                 return await future
         except TimeoutError:
             return self._silent(question, f"the disk process has not answered within {self._arbiter.timeout_ms} ms")
@@ -104,7 +106,9 @@ class Driver:
             self._writer = None
         for key, future in self._waiting.items():
             if not future.done():
-                future.set_result(ArbiterAnswer(arbiter=self._arbiter.name, key=key, verdict=Verdict.SILENT, detail=cause))
+                future.set_result(
+                    ArbiterAnswer(arbiter=self._arbiter.name, key=key, verdict=Verdict.SILENT, detail=cause)
+                )
 
     def _silent(self, question: Question, cause: str) -> ArbiterAnswer:
         return ArbiterAnswer(arbiter=question.arbiter, key=question.key, verdict=Verdict.SILENT, detail=cause)

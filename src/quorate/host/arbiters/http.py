@@ -92,9 +92,12 @@ class HttpClient:
 
     async def _connect(self) -> _Connection:
         reader, writer = await asyncio.open_connection(
-            self._host, self._port, ssl=self._context, limit=_READ_BYTES,
+            self._host,
+            self._port,
+            ssl=self._context,
+            limit=_READ_BYTES,
             server_hostname=self._host if self._context else None,
-        )  # fmt: skip
+        )
         return _Connection(reader, writer)
 
     async def _exchange(

@@ -74,7 +74,12 @@ def read_token(path: str) -> str:
         token, mode = "", stat.S_IRUSR
     if mode & (stat.S_IRWXG | stat.S_IRWXO):
         raise ValueError(f"token_file {path}: others may touch it; chmod 600 {path}")
-    if not token or len(data) > TOKEN_BYTES_MAX or not token.isascii() or any(character.isspace() for character in token):
+    if (
+        not token
+        or len(data) > TOKEN_BYTES_MAX
+        or not token.isascii()
+        or any(character.isspace() for character in token)
+    ):
         raise ValueError(f"token_file {path}: holds no token; put the line that `quorate-arbiter token` printed there")
     return token
 
@@ -137,9 +142,15 @@ class Driver:
                 question, f"{place}: its answer ({told.outcome!r} for {told.owner!r}) does not fit what was asked"
             )
         return ArbiterAnswer(
-            arbiter=question.arbiter, key=question.key, verdict=verdict, token=told.token, holder=told.owner,
-            epoch=told.epoch, lineage=told.lineage, detail=told.message[:200],
-        )  # fmt: skip
+            arbiter=question.arbiter,
+            key=question.key,
+            verdict=verdict,
+            token=told.token,
+            holder=told.owner,
+            epoch=told.epoch,
+            lineage=told.lineage,
+            detail=told.message[:200],
+        )
 
     def _read_token_again(self) -> None:
         """Read the token file again. It may have been changed since the start."""

@@ -144,9 +144,15 @@ class Driver:
             )
         self._highest_token = max(self._highest_token, told.token)
         return ArbiterAnswer(
-            arbiter=question.arbiter, key=question.key, verdict=verdict, token=told.token, holder=told.owner,
-            epoch=told.epoch, lineage=told.lineage, detail=told.message[:200],
-        )  # fmt: skip
+            arbiter=question.arbiter,
+            key=question.key,
+            verdict=verdict,
+            token=told.token,
+            holder=told.owner,
+            epoch=told.epoch,
+            lineage=told.lineage,
+            detail=told.message[:200],
+        )
 
 
 class ManagersFacts:

@@ -30,7 +30,6 @@ from quorate.model.messages import protocol
 from quorate.model.reports import ExitCode
 from quorate.model.words import in_words
 
-# ---- the decision table ----------------------------------------------------------------------------------------------
 # The decision table as text, for `quorate arbiters --table`.
 
 
@@ -41,7 +40,16 @@ def table_text(electorate: Electorate, arbiters: Sequence[Arbiter], policy: str 
     """The table as text, one row for each decision; at most ROWS_MAX."""
     rows = list(itertools.islice(decisions(electorate, arbiters, policy), ROWS_MAX + 1))
     names = [arbiter.name for arbiter in speaking(arbiters)]
-    head = ["members", f"votes ({electorate.needed} needed)", *names, "moment", "keep", "fence", "take over once settled", "so this side"]
+    head = [
+        "members",
+        f"votes ({electorate.needed} needed)",
+        *names,
+        "moment",
+        "keep",
+        "fence",
+        "take over once settled",
+        "so this side",
+    ]
     table = [head]
     for row in rows[:ROWS_MAX]:
         standing_votes = sum(
@@ -69,9 +77,6 @@ def table_text(electorate: Electorate, arbiters: Sequence[Arbiter], policy: str 
     return "\n".join(lines) + "\n"
 
 
-# ---- the command -----------------------------------------------------------------------------------------------------
-
-
 # What --table shows where no node is set up yet: the two natures of word that a row can hold.
 EXAMPLE = (Arbiter(name="lock", kind="lock"), Arbiter(name="gateway", kind="reference"))
 _ANSWER_SECONDS = 10
@@ -79,13 +84,17 @@ _ANSWER_SECONDS = 10
 
 @click.command()
 @config_option
-@click.option("--table", is_flag=True, help="Show what each combination of answers leads to. Works without a running cluster.")
+@click.option(
+    "--table", is_flag=True, help="Show what each combination of answers leads to. Works without a running cluster."
+)
 @click.option(
     "--policy", type=click.Choice(POLICIES), default="stop", show_default=True, help="The no-quorum-policy for --table."
 )
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 @click.option(
-    "--try", "is_trial", is_flag=True,
+    "--try",
+    "is_trial",
+    is_flag=True,
     help="Ask each arbiter once from this node. Works without a running cluster, and changes nothing.",
 )
 def arbiters(config: str | None, table: bool, policy: str, as_json: bool, is_trial: bool) -> int:
@@ -94,7 +103,9 @@ def arbiters(config: str | None, table: bool, policy: str, as_json: bool, is_tri
     The exit code is 0 if all configured arbiters answer, and 1 if one does not answer or objects."""
     path = places.config_path(config)
     if table and config is None and not path.exists():
-        click.echo(f"{path} does not exist yet. As an example, two nodes with a lock service and a reference address:\n")
+        click.echo(
+            f"{path} does not exist yet. As an example, two nodes with a lock service and a reference address:\n"
+        )
         click.echo(table_text(Electorate(votes={"n1": 1, "n2": 1}, arbiter_votes=1), EXAMPLE, policy), nl=False)
         return 0
     try:
@@ -161,7 +172,9 @@ def describe(data: dict[str, Any]) -> str:
     for name in data["postponed"]:
         word = data["words"].get(name, "")
         said = "a person has said no" if word == "no" else "it waits for time or for a person's word"
-        lines.append(f"Postponed:  {name} is not taken over yet, {said}; `quorate takeover now {name}` or `quorate takeover no {name}`")
+        lines.append(
+            f"Postponed:  {name} is not taken over yet, {said}; `quorate takeover now {name}` or `quorate takeover no {name}`"
+        )
     for name, ms in data["lapses"]:
         ended = f"ends by itself, in {ms / 1000:.0f} s at the latest" if ms else "has ended by itself"
         lines.append(f"Lapse:      the right of {name} {ended}")

@@ -22,7 +22,9 @@ from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.words import in_words
 
-STEADY_NS = 61 * SECOND  # nodes of older versions take an engine that ends more often for faulty (core/manager/engine_restarts)
+STEADY_NS = (
+    61 * SECOND
+)  # nodes of older versions take an engine that ends more often for faulty (core/manager/engine_restarts)
 _AGAIN_SECONDS = 1.0
 _ANSWER_SECONDS = 30
 _IDLE_MS = 5_000
@@ -77,7 +79,9 @@ class GoodMoment:
         found = self._ask(protocol.AttributeQuery(serial=1, name=ATTRIBUTE, node=""))
         if not isinstance(found, protocol.AttributeReply):
             return "the manager of this node does not answer"
-        names = [value.node for value in found.values if value.node in self._members]  # a remote node could hold up all others for ever
+        names = [
+            value.node for value in found.values if value.node in self._members
+        ]  # a remote node could hold up all others for ever
         if names == [self._chosen.node]:
             return ""
         self._set(None)
@@ -90,17 +94,27 @@ class GoodMoment:
         status = self._ask(protocol.StatusQuery(serial=1))
         if not isinstance(status, protocol.StatusReply) or status.cib is None:
             return "this node is not in the cluster yet"
-        told, old = reloading.told(self._where.run), [node.name for node in status.nodes if node.manager and not node.knows_handovers]
+        told, old = (
+            reloading.told(self._where.run),
+            [node.name for node in status.nodes if node.manager and not node.knows_handovers],
+        )
         if old and told is not None and told.engine_at and clock.now() < told.engine_at + STEADY_NS:
             return (
                 f"the engine of this node was started again a moment ago, and {' '.join(old)} runs an older version, which takes an engine "
                 f"for faulty if it does not run for {STEADY_NS // SECOND} s"
             )
-        return in_words(objection_to_reload(Cib.parse(status.cib), status, self._chosen, clock.wall())) or self._under_way()
+        return (
+            in_words(objection_to_reload(Cib.parse(status.cib), status, self._chosen, clock.wall()))
+            or self._under_way()
+        )
 
     def _under_way(self) -> str:
         idle = self._ask(protocol.WaitIdle(serial=1, timeout_ms=_IDLE_MS))
-        return "" if isinstance(idle, protocol.Reply) and idle.rc == 0 else "the cluster is busy starting, stopping or fencing something"
+        return (
+            ""
+            if isinstance(idle, protocol.Reply) and idle.rc == 0
+            else "the cluster is busy starting, stopping or fencing something"
+        )
 
     def _set(self, value: str | None) -> bool:
         request = f"reload-{os.urandom(8).hex()}"

@@ -98,9 +98,6 @@ def _ask(path: Path, request: engine_control.ControlRequest) -> engine_control.C
     raise _NoAnswer(f"{path}: the engine ended the connection; is this user root?")
 
 
-# ---- the key of a remote node ----------------------------------------------------------------------------------------
-
-
 @click.command("remote-key")
 @click.argument("name")
 @config_option
@@ -122,6 +119,9 @@ def remote_key_command(name: str, config: str | None) -> int:
         click.echo(f"error: {error}", err=True)
         return ExitCode.CONFIG
     if sys.stdout.isatty():
-        click.echo("warning: this is a secret, and the terminal shows it; docs/remote.md has a line that sends it to the machine", err=True)
+        click.echo(
+            "warning: this is a secret, and the terminal shows it; docs/remote.md has a line that sends it to the machine",
+            err=True,
+        )
     click.echo(remote_key.render(key), nl=False)
     return 0

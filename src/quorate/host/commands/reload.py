@@ -35,7 +35,9 @@ class ReloadFailed(Exception):
 
 @click.command()
 @config_option
-@click.option("--timeout", "timeout_s", default=600, show_default=True, help="How many seconds to wait for a good moment.")
+@click.option(
+    "--timeout", "timeout_s", default=600, show_default=True, help="How many seconds to wait for a good moment."
+)
 @click.option("--force", is_flag=True, help="Do not wait for a good moment.")
 def reload(config: str | None, timeout_s: int, force: bool) -> int:
     """Change this node to the installed version while its services run.
@@ -52,9 +54,13 @@ def reload(config: str | None, timeout_s: int, force: bool) -> int:
         running = reloading.told(run)
         holder = _holder(run)
         if last_exit.waiting_supervisor(run):
-            raise ReloadFailed("quorate waits for a heartbeat link on this node, and runs nothing; restart it: systemctl restart quorate")
+            raise ReloadFailed(
+                "quorate waits for a heartbeat link on this node, and runs nothing; restart it: systemctl restart quorate"
+            )
         if running is None or running.process != holder:
-            raise ReloadFailed(_OLD if holder else "quorate does not run on this node; start it: systemctl start quorate")
+            raise ReloadFailed(
+                _OLD if holder else "quorate does not run on this node; start it: systemctl start quorate"
+            )
         chosen = trial.examine(path, running.format)
         moment = GoodMoment(places.places(chosen), chosen, lambda text: click.echo(text, err=True))
         moment.claim() if force else moment.take(timeout_s)
@@ -109,7 +115,9 @@ def _carry_out(run: Path, process: int) -> tuple[str, ...]:
         if not _lives(process):
             raise ReloadFailed("quorate has ended on this node meanwhile: see its log")
         time.sleep(_LOOK_SECONDS)
-    raise ReloadFailed(f"The reload has not gone on for {_STEP_NS // SECOND} s ({step or 'the supervisor does not answer'}): see the log")
+    raise ReloadFailed(
+        f"The reload has not gone on for {_STEP_NS // SECOND} s ({step or 'the supervisor does not answer'}): see the log"
+    )
 
 
 def _lives(process: int) -> bool:

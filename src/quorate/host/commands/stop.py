@@ -26,9 +26,15 @@ _POLL_SECONDS = 0.05
 
 @click.command()
 @config_option
-@click.option("--node", default=None, help="Stop this node of the cluster. Default: the node where you run the command.")
-@click.option("--timeout", "timeout_s", default=300, show_default=True, help="How many seconds to wait until the node has left.")
-@click.option("--force", is_flag=True, help="Do not ask. Stop the node even if the cluster then loses quorum or a service.")
+@click.option(
+    "--node", default=None, help="Stop this node of the cluster. Default: the node where you run the command."
+)
+@click.option(
+    "--timeout", "timeout_s", default=300, show_default=True, help="How many seconds to wait until the node has left."
+)
+@click.option(
+    "--force", is_flag=True, help="Do not ask. Stop the node even if the cluster then loses quorum or a service."
+)
 def stop(config: str | None, node: str | None, timeout_s: int, force: bool) -> int:
     """Move the services of this node to other nodes, and stop it.
 
@@ -91,7 +97,9 @@ def wait_until_gone(path: Path, node: str, timeout_s: int) -> bool:
             status = ask(path, protocol.StatusQuery(serial=1, cib=False), timeout_s)
         except NotRunning:
             status = None
-        if isinstance(status, protocol.StatusReply) and not any(each.name == node and each.in_view for each in status.nodes):
+        if isinstance(status, protocol.StatusReply) and not any(
+            each.name == node and each.in_view for each in status.nodes
+        ):
             return True
         time.sleep(_POLL_SECONDS)
     return False

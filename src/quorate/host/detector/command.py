@@ -43,9 +43,16 @@ class _Outcome(msgspec.Struct, frozen=True, kw_only=True):
 
 
 @click.command()
-@click.option("--config", default=detector_file.FILE_DEFAULT, show_default=True, help="The file that says which cluster to check (TOML).")
+@click.option(
+    "--config",
+    default=detector_file.FILE_DEFAULT,
+    show_default=True,
+    help="The file that says which cluster to check (TOML).",
+)
 @click.option("--watch", is_flag=True, help="Repeat the check, and print only changes.")
-@click.option("--output", type=click.Choice(sorted(_SHOW)), default="text", show_default=True, help="The format of the output.")
+@click.option(
+    "--output", type=click.Choice(sorted(_SHOW)), default="text", show_default=True, help="The format of the output."
+)
 @click.option(
     "--metrics", type=click.Path(dir_okay=False), help="Write Prometheus metrics to this file after each check."
 )

@@ -26,7 +26,6 @@ from quorate.model.files.detector import WatchedService
 from quorate.model.files.keepalived import KeepalivedConf
 from quorate.model.patterns import lazy_pattern
 
-# ---- services --------------------------------------------------------------------------------------------------------
 # Whether a service answers: a TCP connection, or an HTTP request with what its answer must be.
 
 
@@ -69,7 +68,11 @@ async def _http(service: WatchedService, target: str, port: int) -> tuple[bool, 
     try:
         exchange = h11.Connection(our_role=h11.CLIENT, max_incomplete_event_size=_READ_BYTES)
         shown = f"[{name}]" if ":" in name else name
-        headers = [(b"Host", shown.encode("ascii", "replace")), (b"User-Agent", b"quorate-detect"), (b"Connection", b"close")]
+        headers = [
+            (b"Host", shown.encode("ascii", "replace")),
+            (b"User-Agent", b"quorate-detect"),
+            (b"Connection", b"close"),
+        ]
         target = quote(service.path, safe=string.punctuation)
         writer.write(exchange.send(h11.Request(method="GET", target=target, headers=headers)) or b"")
         exchange.send(h11.EndOfMessage())
@@ -111,9 +114,6 @@ async def _answer(exchange: h11.Connection, reader: asyncio.StreamReader, *, is_
     return status, body
 
 
-# ---- one look --------------------------------------------------------------------------------------------------------
-
-
 _ADDRESS = lazy_pattern(r"\binet6?\s+([0-9A-Fa-f:.]+)")
 _NAME = lazy_pattern(r"[A-Za-z0-9][A-Za-z0-9_.-]*")
 _NO_DC = frozenset({"none", "null", "(null)", "unknown", "<none>"})
@@ -150,9 +150,9 @@ class Prober:
             found.setdefault(address, detector_file.Address(address=address, primary=primary))
         return list(found.values())
 
-    # ---- nodes --------------------------------------------------------------------------------------------------
-
-    async def _nodes(self, failures: list[ProbeFailure], addresses: Sequence[detector_file.Address]) -> tuple[NodeSeen, ...]:
+    async def _nodes(
+        self, failures: list[ProbeFailure], addresses: Sequence[detector_file.Address]
+    ) -> tuple[NodeSeen, ...]:
         echoes = await _or_told(
             echo.ask([node.address for node in self._file.nodes], self._timeout_s), "echo", failures
         )
@@ -252,8 +252,6 @@ class Prober:
                 dc = dc_in(text)
         return any(run is not None and run.code == 0 for run in runs), holds, dc, locks
 
-    # ---- addresses ----------------------------------------------------------------------------------------------
-
     async def _address(self, floating: detector_file.Address, failures: list[ProbeFailure]) -> AddressSeen:
         address, is_here = floating.address, echo.is_own(floating.address)
         try:
@@ -279,8 +277,6 @@ class Prober:
         raise ProbeError(
             "this machine holds a floating address and has no way to another node: who else holds it cannot be asked"
         )
-
-    # ---- keepalived ---------------------------------------------------------------------------------------------
 
     async def _keepalived(self, failures: list[ProbeFailure]) -> dict[str, KeepalivedConf]:
         found: dict[str, KeepalivedConf] = {}

@@ -15,7 +15,12 @@ WORDS = {
     PluginState.SPLIT_BRAIN: "SPLIT BRAIN",
     PluginState.UNKNOWN: "not everything could be seen",
 }
-_PLUGIN = {PluginState.OK: "OK", PluginState.WARNING: "WARNING", PluginState.SPLIT_BRAIN: "CRITICAL", PluginState.UNKNOWN: "UNKNOWN"}
+_PLUGIN = {
+    PluginState.OK: "OK",
+    PluginState.WARNING: "WARNING",
+    PluginState.SPLIT_BRAIN: "CRITICAL",
+    PluginState.UNKNOWN: "UNKNOWN",
+}
 _VALUE = {Truth.YES: "1", Truth.NO: "0", Truth.UNKNOWN: "NaN"}
 _FIRST_MAX = 3
 

@@ -114,7 +114,9 @@ class QuorumDisk:
             if keys != self._sealed_for:
                 write_header(file, self.header, keys)
                 self._sealed_for = keys
-            file.write(form.record_at(self.header.block_bytes, slot, copy), form.encode_record(record, slot, self.header))
+            file.write(
+                form.record_at(self.header.block_bytes, slot, copy), form.encode_record(record, slot, self.header)
+            )
 
     def read_records(self) -> tuple[Record | Fault, ...]:
         """Read every slot in use, in one operation. The header is read with them: whoever has had a slot added may hold the lease."""

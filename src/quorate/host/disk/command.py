@@ -102,9 +102,6 @@ def init(config: str | None, arbiter: str, device: str | None, force: bool, add:
     return 0
 
 
-# ---- show -------------------------------------------------------------------------------------------------------------
-
-
 @disk.command()
 @_options
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
@@ -220,9 +217,6 @@ def _slot_line(slot: dict[str, Any]) -> str:
     return f"{head}, sequence {slot['sequence']}{age}, {manager}, {watchdog}{letter}"
 
 
-# ---- check ------------------------------------------------------------------------------------------------------------
-
-
 @disk.command()
 @_options
 def check(config: str | None, arbiter: str, device: str | None) -> int:
@@ -283,18 +277,19 @@ def _problems(given: _Given, opened: QuorumDisk) -> list[str]:
             f"{given.path}: a read takes {each_ms:.0f} ms; raise timeout_ms of the arbiter, or use a faster disk"
         )
     if given.arbiter is not None:
-        found += (in_words(each.said) for each in disk_timing.problems(disk_timing.times_of(given.settings, given.arbiter)))
+        found += (
+            in_words(each.said) for each in disk_timing.problems(disk_timing.times_of(given.settings, given.arbiter))
+        )
     return found
-
-
-# ---- letters ----------------------------------------------------------------------------------------------------------
 
 
 @disk.command()
 @_options
 @click.option("--node", required=True, help="The node to evict.")
 @click.option("--how", type=click.Choice(["off", "reboot"]), default="reboot")
-@click.option("--letter-wait", type=click.IntRange(min=0), default=0, help="How many milliseconds to wait for an answer at least.")
+@click.option(
+    "--letter-wait", type=click.IntRange(min=0), default=0, help="How many milliseconds to wait for an answer at least."
+)
 @click.option("--boot", default="", help="The boot id of the node. Default: the last one that wrote to the disk.")
 @click.option("--cause", default="fenced", help="The reason, for people who read the log.")
 def evict(

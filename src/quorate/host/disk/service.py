@@ -154,8 +154,6 @@ class DiskService:
         if now >= self._stamp_at:
             self._stand(now)
 
-    # ---- the disk -----------------------------------------------------------------------------------------------------
-
     def _open(self, now: int) -> None:
         if self._disk is not None or self._opening or now < self._open_at:
             return
@@ -235,8 +233,6 @@ class DiskService:
         elif isinstance(outcome, tuple):
             slots, letter = outcome
         self._give(disk.DiskDone(key=key, error=error, slots=slots, letter=letter))
-
-    # ---- the machine ----------------------------------------------------------------------------------------------------
 
     def _give(self, event: disk.Event) -> None:
         if self._machine is None:
@@ -319,8 +315,6 @@ class DiskService:
         if self._disk is not None and {*self._keys} & {*self._disk.keys}:
             self._disk.keys = self._keys  # with another cluster's key file the others would be shut out
 
-    # ---- questions ----------------------------------------------------------------------------------------------------
-
     def _accept(self) -> None:
         try:
             connection, _ = self._listener.accept()
@@ -355,8 +349,15 @@ class DiskService:
             self._asked[self._number] = number
             is_ours = question.party is None or question.party.option("device") == self._arbiter.option("device")
             if self._machine is None or not is_ours:
-                detail = self._trouble if is_ours else f"this node still uses {self._device}; it changes to the new device in a moment"
-                self._reply(self._number, ArbiterAnswer(arbiter=question.arbiter, key=question.key, verdict=Verdict.SILENT, detail=detail))
+                detail = (
+                    self._trouble
+                    if is_ours
+                    else f"this node still uses {self._device}; it changes to the new device in a moment"
+                )
+                self._reply(
+                    self._number,
+                    ArbiterAnswer(arbiter=question.arbiter, key=question.key, verdict=Verdict.SILENT, detail=detail),
+                )
             else:
                 self._give(disk.Questioned(client=self._number, question=question))
 

@@ -82,7 +82,9 @@ def _look(own: str) -> tuple[str, bool]:
 
 def interface_news() -> socket.socket | None:
     """Readable whenever an interface of this machine or its address changes. None: the kernel tells nothing; it is asked twice a second."""
-    news = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC | socket.SOCK_NONBLOCK, socket.NETLINK_ROUTE)
+    news = socket.socket(
+        socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC | socket.SOCK_NONBLOCK, socket.NETLINK_ROUTE
+    )
     try:
         news.bind((0, _GROUPS))
     except OSError:

@@ -134,8 +134,6 @@ class CorosyncEngine:
         self._local.close()
         self._poll.close()
 
-    # ---- Corosync -----------------------------------------------------------------------------------------------
-
     def _find(self, now: int) -> None:
         """Open what must be open; again and again while Corosync is not there."""
         self._find_at = now + _FIND_NS
@@ -173,7 +171,10 @@ class CorosyncEngine:
         self._find_at = now + _UNSAFE_NS
         if not self._unsafe_told:
             self._unsafe_told = True
-            fields: dict[str, Said] = {"error": say("flaws.together", sentences=tuple(faults)), "file": str(locations.corosync_conf_path())}
+            fields: dict[str, Said] = {
+                "error": say("flaws.together", sentences=tuple(faults)),
+                "file": str(locations.corosync_conf_path()),
+            }
             self._log.write("critical", "corosync-unsafe", fields)
         return False
 
@@ -293,8 +294,6 @@ class CorosyncEngine:
             self._local.slept(now)
             self._events.append(interface.Paused(gap_ms=gap // MILLISECOND))
 
-    # ---- the local socket ---------------------------------------------------------------------------------------
-
     def manager_asks(self, request: group.EngineRequest) -> None:
         if isinstance(request, group.StatusAsked):
             self._advance()
@@ -314,8 +313,6 @@ class CorosyncEngine:
         return engine_control.Unsupported(
             cause="this engine is Corosync, and the key is its own: put the new one on all nodes, then `corosync-cfgtool -R`"
         )
-
-    # ---- settings -----------------------------------------------------------------------------------------------
 
     def _change_over(self, now: int) -> None:
         """One after the other: Corosync takes them beside this loop."""
@@ -371,8 +368,6 @@ class CorosyncEngine:
             counters=counters,
             epoch=self._machine.epoch,
         )
-
-    # ---- turning ------------------------------------------------------------------------------------------------
 
     def _timeout(self) -> float:
         now = clock.now()

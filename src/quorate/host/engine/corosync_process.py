@@ -20,7 +20,10 @@ from quorate.model.settings import corosync as corosync_conf
 from quorate.model.settings import corosync_change
 from quorate.model.words import in_words
 
-DIRECTORIES = (Path("/var/lib/corosync"), Path("/var/log/corosync"))  # since 3.1.10 only its unit makes them, which may never have run
+DIRECTORIES = (
+    Path("/var/lib/corosync"),
+    Path("/var/log/corosync"),
+)  # since 3.1.10 only its unit makes them, which may never have run
 _RELOAD_SECONDS = 30
 _BETWEEN_SECONDS = 1.0  # a link that goes has gone before it comes anew
 
@@ -119,7 +122,9 @@ class Reconfiguration(threading.Thread):
 
 def _write(path: Path, text: str, place: Path | None = None) -> None:
     """Write a file of Corosync's. It belongs to people: a link to it stays one, and its owner and rights stay, also at another `place`."""
-    atomic_file.write(place or path.resolve(), text.encode(errors="replace"), 0o600, prepare=atomic_file.like(path.stat()))
+    atomic_file.write(
+        place or path.resolve(), text.encode(errors="replace"), 0o600, prepare=atomic_file.like(path.stat())
+    )
 
 
 def _reload() -> str:
@@ -128,7 +133,9 @@ def _reload() -> str:
     if program is None:
         return "corosync-cfgtool is not installed"
     try:
-        done = subprocess.run([program, "-R"], capture_output=True, text=True, errors="replace", timeout=_RELOAD_SECONDS, check=False)
+        done = subprocess.run(
+            [program, "-R"], capture_output=True, text=True, errors="replace", timeout=_RELOAD_SECONDS, check=False
+        )
     except subprocess.TimeoutExpired:
         return f"no answer within {_RELOAD_SECONDS} s"
     lines = (done.stdout + done.stderr).strip().splitlines() or [""]
@@ -161,5 +168,7 @@ def children() -> list[list[str]]:
         try:
             directories.make(place, 0o755)
         except OSError as error:
-            raise PlaceError(f"{place}: cannot be made, and Corosync does not start without it: {error.strerror}") from None
+            raise PlaceError(
+                f"{place}: cannot be made, and Corosync does not start without it: {error.strerror}"
+            ) from None
     return [[program, "-f", "-c", str(locations.corosync_conf_path())]]

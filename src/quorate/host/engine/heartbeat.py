@@ -178,8 +178,6 @@ class EngineProcess:
             self._news.close()
         self._poll.close()
 
-    # ---- links --------------------------------------------------------------------------------------------------
-
     def _drain(self, link: Link, now: int) -> None:
         try:
             received = link.receive(_PACKETS_PER_TURN)
@@ -284,7 +282,9 @@ class EngineProcess:
             self._rotation.heard(sender, header.incarnation, header.key_epoch, is_probe)
         control = interface.Priority.CONTROL
         for answer in outcome.answers:
-            self._send([interface.SendPacket(link.name, (sender,), answer, control, header.version)], now, header.key_epoch)
+            self._send(
+                [interface.SendPacket(link.name, (sender,), answer, control, header.version)], now, header.key_epoch
+            )
         if outcome.deliver:
             self._handle(
                 interface.PacketReceived(
@@ -348,8 +348,6 @@ class EngineProcess:
             self._log.write("warning", "link-fault", {"link": link.name, "cause": cause})
             self._handle(interface.LinkFault(link=link.name, cause=cause))
 
-    # ---- settings -----------------------------------------------------------------------------------------------
-
     def _follow(self, config: configuration.EngineConfiguration) -> None:
         """The engine works by this: whom to know, and by which names."""
         self._config = config
@@ -390,8 +388,6 @@ class EngineProcess:
         self._links.reopen(now)
         self._tell_problem(now)
 
-    # ---- the local socket ---------------------------------------------------------------------------------------
-
     def manager_asks(self, request: group.EngineRequest) -> None:
         if isinstance(request, group.StatusAsked):
             self._keys_told = None
@@ -411,8 +407,6 @@ class EngineProcess:
         problem = self.reload_keys() if isinstance(request, engine_control.KeysReload) else ""
         self._tell_keys()  # `quorate keygen --finish` asks the manager, and must not know less than this answer says
         return self._rotation.status(self._engine.detector.heard_peers, problem)
-
-    # ---- keys ---------------------------------------------------------------------------------------------------
 
     def reload_keys(self) -> str:
         """Read the key file again. Why it is not used (the running keys stay), or nothing."""
@@ -479,8 +473,6 @@ class EngineProcess:
                 sending = interface.SendPacket(name, peers, probe, interface.Priority.CONTROL, wire.VERSION_OLDEST)
                 self._send([sending], now, self._rotation.newest)
 
-    # ---- turning ------------------------------------------------------------------------------------------------
-
     def _timeout(self) -> float:
         now = clock.now()
         due = self._local.check_at
@@ -543,7 +535,9 @@ class EngineProcess:
     def _publish_renewals(self, now: int) -> None:
         """Tell the feeder of the renewals. A new view stands there before the manager hears of it."""
         renewals = self._engine.renewals
-        if self._renewals is not None and (now >= self._renewals_at + _RENEWALS_NS or renewals.view != self._renewals_view):
+        if self._renewals is not None and (
+            now >= self._renewals_at + _RENEWALS_NS or renewals.view != self._renewals_view
+        ):
             self._renewals_at, self._renewals_view = now, renewals.view
             self._renewals.write(renewals.snapshot())
 
@@ -572,8 +566,6 @@ class EngineProcess:
         told = self._local.has_manager and effect.code in _TOLD_BY_MANAGER
         self._log.write("debug" if told else "notice", effect.code, fields)
 
-    # ---- the counter --------------------------------------------------------------------------------------------
-
     def _counter_floor(self) -> int:
         """What was stored last; on a new or damaged disk the wall clock, which is above any counter of a former
         life."""
@@ -592,7 +584,9 @@ class EngineProcess:
             self._counter_asked = effect.value
             before = self._counter_writer
             threading.stack_size(_STACK_BYTES)
-            self._counter_writer = threading.Thread(target=self._write_counter, args=(effect.value, before), daemon=True)
+            self._counter_writer = threading.Thread(
+                target=self._write_counter, args=(effect.value, before), daemon=True
+            )
             self._counter_writer.start()
         if effect.is_used and self._counter_writer is not None:
             self._counter_writer.join()
@@ -643,9 +637,13 @@ def run(chosen: settings.Settings, tolerant: bool) -> int:
 def _needs(chosen: settings.Settings, where: places.Places) -> list[Need]:
     lines = [link.devices[chosen.node] for link in chosen.my_links if isinstance(link, settings.SerialLink)]
     return [
-        Need("read", chosen.key_file), Need("run", str(where.run)), Need("state", str(where.state)), Need("read", str(where.stamp)),
-        Need("read", str(where.counter)), *(Need("device", line) for line in lines),
-    ]  # fmt: skip
+        Need("read", chosen.key_file),
+        Need("run", str(where.run)),
+        Need("state", str(where.state)),
+        Need("read", str(where.stamp)),
+        Need("read", str(where.counter)),
+        *(Need("device", line) for line in lines),
+    ]
 
 
 def main(arguments: list[str] | None = None) -> int:

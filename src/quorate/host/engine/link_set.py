@@ -66,8 +66,6 @@ class LinkSet:
         """Return why a link cannot be opened; "" if it is open, or only waits for its former self to close."""
         return "" if self._former.get(number) else self._faults.get(number, "")
 
-    # ---- opening and closing --------------------------------------------------------------------------------------
-
     def start(self, now: int) -> None:
         for link in self._present.values():
             if link.fileno() >= 0:
@@ -115,8 +113,6 @@ class LinkSet:
             self._poll.unregister(link.fileno())
             link.close()
 
-    # ---- other settings -------------------------------------------------------------------------------------------
-
     def change(self, links: Iterable[Link], now: int) -> None:
         """Change over to the links of new settings. `links`: made of the next settings, not open."""
         before, self._present = self._present, {}
@@ -151,9 +147,6 @@ class LinkSet:
         for number in list(self._reopen_at):
             self._open(self._present[number], now)
         self._look_anew()
-
-
-# ---- making them from the settings ------------------------------------------------------------------------------------
 
 
 def make_links(agreed: Agreed, node: int) -> tuple[Link, ...]:

@@ -92,7 +92,11 @@ def _authorized(connection: _Connection, request: _Request) -> _Request:
     """Return the request if the authorization table allows it. Raises ValueError."""
     if not ENGINE.allows(connection.role, request):
         raise ValueError(f"{type(request).__name__} is not allowed")
-    if isinstance(request, applications.GroupJoin) and not connection.is_trusted and applications.is_reserved(request.name):
+    if (
+        isinstance(request, applications.GroupJoin)
+        and not connection.is_trusted
+        and applications.is_reserved(request.name)
+    ):
         raise ValueError(f"groups whose names begin with {applications.RESERVED} are the cluster's own")
     return request
 
@@ -172,8 +176,6 @@ class LocalSocket:
             self._cut(connection)
         self._listener.close()
 
-    # ---- what the engine says -----------------------------------------------------------------------------------
-
     def tell(self, event: group.EngineEvent, now: int) -> None:
         """Pass an event of the engine to those whom it concerns."""
         if type(event) is group.Delivered and not event.payload.startswith(applications.ENVELOPE):
@@ -211,8 +213,6 @@ class LocalSocket:
             self._engine.manager_back()
         self._stalled = stalled
 
-    # ---- connections --------------------------------------------------------------------------------------------
-
     def _accept(self, now: int) -> None:
         try:
             made, _ = self._listener.accept()
@@ -221,7 +221,13 @@ class LocalSocket:
         made.setblocking(False)
         _, user, primary = credentials.peer_of(made)
         trusted = user in (0, os.geteuid())
-        role = Role.ROOT if trusted else Role.RESTRICTED if credentials.is_in_group(made, primary, self._group) else Role.OTHER
+        role = (
+            Role.ROOT
+            if trusted
+            else Role.RESTRICTED
+            if credentials.is_in_group(made, primary, self._group)
+            else Role.OTHER
+        )
         if not ENGINE.admits(role):
             self._log.write("warning", "client-refused", {"uid": str(user), "group": credentials.GROUP})
             made.close()
@@ -364,8 +370,6 @@ class LocalSocket:
                 connection.socket.shutdown(socket.SHUT_WR)
         self._watch(connection)
 
-    # ---- the manager --------------------------------------------------------------------------------------------
-
     def _from_manager(self, request: group.EngineRequest, now: int) -> None:
         if (
             type(request) is group.Submit
@@ -389,8 +393,6 @@ class LocalSocket:
         self._engine.manager_gone(cause)
         told = f"the manager of this node is gone ({cause})"
         self._carry_out(self._layer.handle(interface.ManagerGone(told), now), now)
-
-    # ---- programs -----------------------------------------------------------------------------------------------
 
     def _from_program(self, connection: _Connection, request: applications.GroupRequest, now: int) -> None:
         asked = interface.ClientAsked(connection.number, connection.member, request)
@@ -441,8 +443,6 @@ class LocalSocket:
                         self._programs[number].held = held
                         self._watch(self._programs[number])
                         self._time(self._programs[number], now)
-
-    # ---- operators ----------------------------------------------------------------------------------------------
 
     def _answer(self, connection: _Connection, request: engine_control.ControlRequest, now: int) -> None:
         self._put(connection, engine_control.encode(self._engine.control(request)))

@@ -23,7 +23,9 @@ _NAME_BYTES = 8  # with the end of the incarnation: what a former run left incom
 _RUN_BYTES = 2
 _HEAD = struct.Struct(f">cBB{_NAME_BYTES}s")
 _PARTS_MAX = 40  # the largest packet in the smallest parts; releases that do not measure the MTU take 16
-UNDER_WAY_MAX = 64  # packets of one sender that are not complete: more than a burst has, because datagrams may overtake each other
+UNDER_WAY_MAX = (
+    64  # packets of one sender that are not complete: more than a burst has, because datagrams may overtake each other
+)
 BYTES_MAX = 4 * 1024 * 1024  # of all senders
 LIFE_NS = 2 * SECOND
 
@@ -35,7 +37,9 @@ def cut(packet: bytes, room: int) -> list[bytes]:
     name = packet[wire.HEADER_BYTES - _NAME_BYTES : wire.HEADER_BYTES]
     share = room - _HEAD.size
     count = -(-len(packet) // share)
-    return [_HEAD.pack(MAGIC, place, count, name) + packet[place * share : (place + 1) * share] for place in range(count)]
+    return [
+        _HEAD.pack(MAGIC, place, count, name) + packet[place * share : (place + 1) * share] for place in range(count)
+    ]
 
 
 def is_of(incarnation: int, run: int) -> bool:
@@ -81,7 +85,9 @@ class Assembler:
             if len(under_way) >= UNDER_WAY_MAX:
                 self._drop(sender, next(iter(under_way)))
             found = self._senders.setdefault(sender, {})[name] = _Packet(count, now)
-        if count != found.count or place >= count or place in found.shares:  # the first counts: nobody can put another in its place
+        if (
+            count != found.count or place >= count or place in found.shares
+        ):  # the first counts: nobody can put another in its place
             return None
         found.shares[place] = part[_HEAD.size :]
         found.size += len(part)

@@ -72,8 +72,6 @@ class Rotation:
     def wants_probe(self) -> bool:
         return self.sends != self.newest
 
-    # ---- what is heard ------------------------------------------------------------------------------------------
-
     def is_past(self, peer: int, incarnation: int, epoch: int) -> bool:
         """Whether this run of the peer sends with a newer key already."""
         seen = self.seen[peer]
@@ -120,7 +118,9 @@ class Rotation:
         if self.wants_probe:
             names = set(self._without(self.newest, self._names))
             return tuple(peer for peer in sorted(self._names) if self._names[peer] in names)
-        return tuple(peer for peer in sorted(self._names) if peer in up and self.seen[peer].sends not in (0, self.newest))
+        return tuple(
+            peer for peer in sorted(self._names) if peer in up and self.seen[peer].sends not in (0, self.newest)
+        )
 
     def _without(self, epoch: int, peers: Collection[int]) -> list[str]:
         """The names of those peers that have not been seen to hold an epoch, or a newer one."""
@@ -132,8 +132,6 @@ class Rotation:
 
     def _holds_newer(self, peer: int, epoch: int) -> bool:
         return bool(self.seen[peer].holds) and authkey.is_newer(self.seen[peer].holds, epoch)
-
-    # ---- the key file -------------------------------------------------------------------------------------------
 
     def reload(self, epochs: tuple[int, ...], up: Collection[int], now: int) -> str:
         """The key file now has these, newest first. Why it is refused (a sentence's end), or nothing."""

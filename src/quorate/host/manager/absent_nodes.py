@@ -31,8 +31,17 @@ STEADY_NS = SECOND  # a group that has just changed may still lose what is said
 AGAIN_NS = 20 * SECOND
 PACKETS_NS = 12 * SECOND  # the engine tells of them every ten seconds
 _OF_THE_NETWORK = (  # no sign of a peer's life
-    "send-error", "not-open", "one-way", "large-lost", "small-mtu", group.MTU_RESTORED, "proving", "paused", "replay", "duplicate-id",
-)  # fmt: skip
+    "send-error",
+    "not-open",
+    "one-way",
+    "large-lost",
+    "small-mtu",
+    group.MTU_RESTORED,
+    "proving",
+    "paused",
+    "replay",
+    "duplicate-id",
+)
 
 Ask = Callable[[Collection[str]], Awaitable[set[str]]]
 
@@ -51,10 +60,16 @@ class LifeLook:
     manager's loop."""
 
     def __init__(
-        self, settings: Settings, post: Callable[[events.Event], None], ask: Ask = answering, now: Callable[[], int] = clock.now
+        self,
+        settings: Settings,
+        post: Callable[[events.Event], None],
+        ask: Ask = answering,
+        now: Callable[[], int] = clock.now,
     ) -> None:
         self._settings = settings
-        self._links: dict[str, NetworkLink] = {link.name: link for link in settings.links if not isinstance(link, SerialLink)}
+        self._links: dict[str, NetworkLink] = {
+            link.name: link for link in settings.links if not isinstance(link, SerialLink)
+        }
         self._word = OwnWord(ATTRIBUTE, post, private=True)
         self._ask = ask
         self._now = now
@@ -100,8 +115,6 @@ class LifeLook:
         kind, lasts = ("refuses", REFUSED_NS) if event.code == REFUSED else (kind_of(event.code), PACKETS_NS)
         self._told[name, kind] = self._now() + lasts, Sign(kind=kind, node=name, link=event.link, address=address)
 
-    # ---- looking ----------------------------------------------------------------------------------------------------
-
     async def _watch(self) -> None:
         while True:
             await self.look()
@@ -134,7 +147,6 @@ class LifeLook:
         return iter([each for each in found if each.address not in own])
 
 
-# ---- refused heartbeats ----------------------------------------------------------------------------------------------
 # Hears that a peer's kernel refuses heartbeats: its machine is alive, and no engine runs there.
 # A kernel answers what is sent to a port without a process by an ICMP error (port unreachable), a machine without power by nothing, and
 # one whose engine hangs by nothing either. Heartbeats go on to a lost peer, so there is such an error at least once a second. It is read

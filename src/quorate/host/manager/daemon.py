@@ -145,7 +145,9 @@ class Daemon:
         self._arbiters = ArbiterClient(chosen.arbiters, lambda: surroundings(chosen, where), self.post)
         killed = KilledInputs(where.state / "pengine", self._tell_from_thread)
         self._scheduler = SchedulerClient(where.worker_socket, self.post, self._tell, keep=killed.keep)
-        self._alerts = AlertService(chosen, where, self._loop, self.post, self._tell_from_thread, self._guards["alerts"])
+        self._alerts = AlertService(
+            chosen, where, self._loop, self.post, self._tell_from_thread, self._guards["alerts"]
+        )
         self._remotes: Calls | None = None  # made for the first remote node
         self._ipc = IpcServer(where.manager_socket, self._asked, log)
         self._meeting = Meeting()
@@ -174,7 +176,9 @@ class Daemon:
     def record(self, manager: Manager) -> None:
         """Record the manager from its first event on."""
         guard = self._guards["recording"]
-        self._recorder = guard.call(None, Recorder, manager, self._places.state / RECORDING, self._tell_from_thread, guard)
+        self._recorder = guard.call(
+            None, Recorder, manager, self._places.state / RECORDING, self._tell_from_thread, guard
+        )
 
     def start(self, stored: events.StoredState) -> None:
         self._loop.set_exception_handler(self._failed)
@@ -245,8 +249,6 @@ class Daemon:
             self._ipc.answer(checked.client, checked.answer)
         else:
             self.post(checked)
-
-    # ---- events -------------------------------------------------------------------------------------------------
 
     def _pump(self) -> None:
         """Handle what is queued; after some hundred events, or some time, the loop may look at its sockets and give its sign of life."""
@@ -370,10 +372,12 @@ class Daemon:
 
     def _asked_to_stop(self, received: StopSignal) -> None:
         self._stops += 1
-        self._log.write("notice", "stopping", {"process": "The manager", "cause": f"signal number {self._stops}, {received.format()}"})
+        self._log.write(
+            "notice",
+            "stopping",
+            {"process": "The manager", "cause": f"signal number {self._stops}, {received.format()}"},
+        )
         self.post(events.StopAsked(at_once=self._stops > 1, signal=received))
-
-    # ---- effects ------------------------------------------------------------------------------------------------
 
     def _carry_out(self, wanted: list[effects.Effect]) -> None:
         ends_node = any(isinstance(effect, effects.StopNode) and effect.how in _NODE_ENDS for effect in wanted)
@@ -475,12 +479,12 @@ class Daemon:
             places.save_facts(self._facts_file, data)
         except OSError as error:
             if self._unsaved_facts is None:
-                self._tell("error", "storage-failed", {"what": "What a restart must know", "error": str(error.strerror)})
+                self._tell(
+                    "error", "storage-failed", {"what": "What a restart must know", "error": str(error.strerror)}
+                )
             self._unsaved_facts = data
         else:
             self._unsaved_facts = None
-
-    # ---- time ---------------------------------------------------------------------------------------------------
 
     def _arm(self) -> None:
         """One alarm of the loop for the earliest timer."""
@@ -532,13 +536,12 @@ class Daemon:
         self._ipc.cut_stuck(now)
 
 
-# ---- making one ---------------------------------------------------------------------------------------------------
-
-
 def _brings_remotes(effect: effects.Effect) -> bool:
     if isinstance(effect, effects.SaveState):
         return bool(remote_names(effect.cib))
-    return isinstance(effect, effects.AppendJournal) and any(b"remote" in record or b"bundle" in record for _, record in effect.records)
+    return isinstance(effect, effects.AppendJournal) and any(
+        b"remote" in record or b"bundle" in record for _, record in effect.records
+    )
 
 
 def manager_configuration(chosen: settings.Settings) -> ManagerConfiguration:
@@ -555,9 +558,11 @@ def _make_agents(
 
     variables = {"QUORATE_CONFIG": chosen.source, "QUORATE_RUN": str(where.run)}
     for_agents = AgentSettings(
-        run_directory=where.run, variables=variables, secrets=where.secrets,
+        run_directory=where.run,
+        variables=variables,
+        secrets=where.secrets,
         bundle_key=lambda container, node: remote_key.render(remote_key_of(chosen, node)),
-    )  # fmt: skip
+    )
 
     def make(loop: asyncio.AbstractEventLoop, post: Callable[[events.Event], None]) -> RunsAgents:
         times = AgentTimes(loop, where.state, post)
@@ -590,7 +595,9 @@ async def serve(machine: StateMachine, chosen: settings.Settings, where: places.
         return EXIT_CONFIGURATION
     looks: list[LocalCheck] = []
     guards = Guards(asyncio.get_running_loop())
-    daemon = Daemon(machine, chosen, where, log, _make_agents(chosen, where, log, looks, guards), storage, looks, guards)
+    daemon = Daemon(
+        machine, chosen, where, log, _make_agents(chosen, where, log, looks, guards), storage, looks, guards
+    )
     if isinstance(machine, Manager):
         daemon.record(machine)
     gc.collect()

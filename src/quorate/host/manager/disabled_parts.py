@@ -18,7 +18,9 @@ _NOBODY = -1  # no client waits for the answer
 class DisabledPartsReport:
     """Follows the guards of the process and the reports of the core. Call `check` often."""
 
-    def __init__(self, guards: Guards, post: Callable[[events.Event], None], log: Callable[[str, str, dict[str, str]], None]) -> None:
+    def __init__(
+        self, guards: Guards, post: Callable[[events.Event], None], log: Callable[[str, str, dict[str, str]], None]
+    ) -> None:
         self._guards, self._post, self._log = guards, post, log
         self._attribute = OwnWord(optional_parts.ATTRIBUTE, post, private=True)
         self._has_view = False

@@ -29,7 +29,9 @@ from .own_attributes import OwnWord
 
 ATTRIBUTE = "#health-disk"
 EVERY_S = 10.0
-FROZEN_NS = 30 * SECOND  # so long a disk may take that only has much to do: the kernel itself gives up a SCSI command after it
+FROZEN_NS = (
+    30 * SECOND
+)  # so long a disk may take that only has much to do: the kernel itself gives up a SCSI command after it
 SYSTEM = ("/", "/usr", "/var", "/tmp")
 _READS, _WRITES, _IN_FLIGHT, _DISCARDS, _FLUSHES = 0, 4, 8, 11, 15  # fields of a device's `stat`
 
@@ -71,7 +73,11 @@ class Disks:
         ]
 
     def _has_failed(self, source: str, mounts: list[Mount]) -> bool:
-        return any(each.has_failed or (each.kind == "xfs" and _is_shut_down(each.place)) for each in mounts if each.source == source)
+        return any(
+            each.has_failed or (each.kind == "xfs" and _is_shut_down(each.place))
+            for each in mounts
+            if each.source == source
+        )
 
     def _frozen(self, mount: Mount, now: int) -> str:
         """The word for a disk that has stopped answering, "frozen" or "suspended"; "" while it answers."""
@@ -122,9 +128,13 @@ class DiskHealth:
     what this node says of itself, `tell` is for its log."""
 
     def __init__(
-        self, loop: Loop, disks: Disks, places: Callable[[], Mapping[str, tuple[str, ...]]], post: Callable[[events.Event], None],
+        self,
+        loop: Loop,
+        disks: Disks,
+        places: Callable[[], Mapping[str, tuple[str, ...]]],
+        post: Callable[[events.Event], None],
         tell: Tell,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._loop, self._disks, self._places, self._tell = loop, disks, places, tell
         self._word = OwnWord(ATTRIBUTE, post)
         self._known: dict[str, str] = {}  # place -> what is wrong there

@@ -82,8 +82,6 @@ class AgentTimes:
         writer.start()
         writer.join(LAST_S)  # a disk that hangs holds up nobody
 
-    # ---- the file ----------------------------------------------------------------------------------------------------------
-
     def _turn(self) -> None:
         if self._is_changed:
             self._is_changed = False
@@ -95,7 +93,6 @@ class AgentTimes:
             atomic_file.write(self._file, durations.render(found), 0o644, durable=False)
 
 
-# ---- fencings --------------------------------------------------------------------------------------------------------
 # Keeps on this node's disk when each node was last fenced and whether it worked (`model/state/fencings`).
 # Only what a device has done counts: neither a person's word nor the end of a wait says that a device works.
 
@@ -111,7 +108,9 @@ class FencingRecord:
         """Note the result of a fencing. Called with every report. Raises OSError when it cannot be kept."""
         if code == "fencing-refuted":
             reason = f"{fields.get('device', '')}: {RAN_ON}"
-            self._write(render(with_outcome(self._read(), fields.get("target", ""), Tried(failed_at=wall, reason=reason))))
+            self._write(
+                render(with_outcome(self._read(), fields.get("target", ""), Tried(failed_at=wall, reason=reason)))
+            )
             return
         if code not in ("fenced", "fencing-failed") or fields.get("action") not in ("off", "reboot"):
             return

@@ -41,7 +41,9 @@ class FeederClient:
         """Return whether the agent must not be run. The core is then told so in place of the agent's exit."""
         if self._terms is None or not is_start(effect):
             return False
-        refusal = refusal_event(effect.key, self._terms, self._renewals.read() or Renewals(), self._feeder.read(), clock.now())
+        refusal = refusal_event(
+            effect.key, self._terms, self._renewals.read() or Renewals(), self._feeder.read(), clock.now()
+        )
         if refusal is not None:
             self._post(refusal)
         return refusal is not None

@@ -27,7 +27,12 @@ class Following:
     each change that was kept, in order."""
 
     def __init__(
-        self, config: str, where: Places, work_by: Callable[[Settings], None], post: Callable[[events.Outer], None], tell: Tell
+        self,
+        config: str,
+        where: Places,
+        work_by: Callable[[Settings], None],
+        post: Callable[[events.Outer], None],
+        tell: Tell,
     ) -> None:
         self._config = Path(config)
         self._where = where

@@ -29,7 +29,6 @@ from quorate.model.words.reports import sentence
 
 from .own_attributes import OwnWord
 
-# ---- troubles for the doctor -----------------------------------------------------------------------------------------
 # What the manager has noticed on the network lately, for `quorate doctor`: the newest of each kind, peer and link.
 # A diagnosis of the engine (`wire-...`) is repeated every ten seconds as long as its cause lasts, so an old one is over. The cause of a
 # silent link (`cause-...`) is told once, and holds until the link is up or another cause is found.
@@ -105,9 +104,6 @@ class LinkFaultsReport:
             self._attribute.say(link_faults.encode(faults))
 
 
-# ---- causes ----------------------------------------------------------------------------------------------------------
-
-
 LOOK_SECONDS = 1.5
 AGAIN_SECONDS = 60.0
 OWN_SECONDS = 300.0
@@ -175,8 +171,6 @@ class LinkWatch:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
 
-    # ---- paths --------------------------------------------------------------------------------------------------
-
     def _path(self, peer: int, link: str) -> _Path | None:
         name = self._settings.name_of(peer)
         if name is None or link not in self._links:
@@ -221,8 +215,6 @@ class LinkWatch:
             "macs": " ".join(macs),
             "elsewhere": " ".join(elsewhere),
         }
-
-    # ---- looking ------------------------------------------------------------------------------------------------
 
     async def _sight(self, peer: str, link: NetworkLink, path: _Path) -> LinkEvidence:
         own, address = link.addresses[self._settings.node], link.addresses[peer]

@@ -60,11 +60,12 @@ class OwnWord:
             return
         self._said = value
         request = f"{self._name.lstrip('#')}-{os.getpid()}-{os.urandom(6).hex()}"
-        said = protocol.AttributeSet(serial=0, request=request, name=self._name, value=value, private=self._private, wait=False)
+        said = protocol.AttributeSet(
+            serial=0, request=request, name=self._name, value=value, private=self._private, wait=False
+        )
         self._post(events.Asked(client=_NOBODY, uid=0, user="root", request=said))
 
 
-# ---- the watchdog ----------------------------------------------------------------------------------------------------
 # The manager's look at its node's watchdog: the others count on it, so they are told when it could not be armed.
 # They count it for armed until they hear otherwise: it is armed within a moment of each start.
 
@@ -95,7 +96,6 @@ class WatchdogLook:
             self._word.say("1")
 
 
-# ---- the guard of the disks ------------------------------------------------------------------------------------------
 # Whether this node resets itself when a fence device takes its disks away: the others count on that, so they are told where it does not.
 # fence_scsi and fence_mpath leave a node running, with its addresses. Their script for the watchdog daemon sees that the node's key is
 # gone, and the daemon then resets the machine. It is looked for once such a device is configured.
@@ -142,7 +142,6 @@ class DiskGuardLook:
         return is_running and any(each.name.startswith(script) and os.access(each, os.X_OK) for each in there)
 
 
-# ---- lost changes ----------------------------------------------------------------------------------------------------
 # The manager's look at its node's forks: all nodes tell people of changes that were lost here, until somebody has looked.
 # The notes beside the forks say so; whoever looks at a fork settles its note, also while no manager runs. The files are read in a thread:
 # a disk that hangs must not hold up the manager.
@@ -160,7 +159,9 @@ class LossLook:
         self._word = OwnWord(LOST, post)
         self._next = 0
         self._reader: threading.Thread | None = None
-        self._found: str | None = None  # names of what nobody has looked at; None: nothing was ever lost, or not read yet
+        self._found: str | None = (
+            None  # names of what nobody has looked at; None: nothing was ever lost, or not read yet
+        )
 
     def forget(self) -> None:
         self._word.forget()
@@ -186,9 +187,6 @@ class LossLook:
             self._found = " ".join(unseen[-LOST_TOLD_MAX:])
 
 
-# ---- processes that stops have left running --------------------------------------------------------------------------
-
-
 class LeftRunningReport:
     """Reports to the cluster which processes the stops on this node have left running. `post` takes the event that sets the attribute."""
 
@@ -205,7 +203,6 @@ class LeftRunningReport:
         self._word.say(self._left.attribute())
 
 
-# ---- what the services need ------------------------------------------------------------------------------------------
 # The manager's look at what its node's services need of memory and processors. All members are told (`model/state/usage`).
 # Decided here: once a minute, in a thread, and said again only when something has changed by a tenth. The most within a day counts for the
 # question whether a service fits elsewhere: a database that was just started has not used its memory yet.
@@ -235,14 +232,20 @@ class UsageLook:
     what this node says of itself."""
 
     def __init__(
-        self, loop: Loop, places: Callable[[], Mapping[str, ServicePlace]], post: Callable[[events.Event], None],
-        look: Callable[[ServicePlace], Usage | None] = usage_of, guard: Guard | None = None,
-    ) -> None:  # fmt: skip
+        self,
+        loop: Loop,
+        places: Callable[[], Mapping[str, ServicePlace]],
+        post: Callable[[events.Event], None],
+        look: Callable[[ServicePlace], Usage | None] = usage_of,
+        guard: Guard | None = None,
+    ) -> None:
         self.guard = guard or Guard("usage")
         self._loop, self._places, self._look = GuardedLoop(loop, self.guard), places, look
         self._word = OwnWord(ATTRIBUTE, post, private=True)
         self._told: NodeUsage | None = None
-        self._spent: dict[str, tuple[int, float, float | None]] = {}  # when it was measured, its processor time then, and how busy it was
+        self._spent: dict[
+            str, tuple[int, float, float | None]
+        ] = {}  # when it was measured, its processor time then, and how busy it was
         self._peaks: dict[str, Peak] = {}
 
     def begin(self) -> None:
@@ -272,7 +275,9 @@ class UsageLook:
     def measured(self, found: Mapping[str, Usage], total_mib: int, used_mib: int) -> None:
         """Take a measurement, and say it if it differs from the last one. Called in the loop."""
         now = clock.now()
-        services = tuple(self._service(name, found.get(name), now) for name in sorted(found.keys() | self._peaks.keys()))
+        services = tuple(
+            self._service(name, found.get(name), now) for name in sorted(found.keys() | self._peaks.keys())
+        )
         services = tuple(each for each in services if each.name in found or each.peak_mib)
         for name in self._peaks.keys() - {each.name for each in services}:
             del self._peaks[name]
@@ -287,7 +292,9 @@ class UsageLook:
         """One that does not run here any more is told of for a day: it says what another node must have for it."""
         memory = 0 if usage is None else usage.memory_mib
         peak = self._peaks.setdefault(name, Peak()).seen(memory, now)
-        return ServiceUsage(name=name, memory_mib=memory, peak_mib=peak, cpu_percent=self._cpu_percent(name, usage, now))
+        return ServiceUsage(
+            name=name, memory_mib=memory, peak_mib=peak, cpu_percent=self._cpu_percent(name, usage, now)
+        )
 
     def _cpu_percent(self, name: str, usage: Usage | None, now: int) -> int:
         if usage is None:
@@ -303,7 +310,9 @@ class UsageLook:
 
 def differs(one: NodeUsage, other: NodeUsage) -> bool:
     """Whether two measurements differ by more than people would care about."""
-    if [each.name for each in one.services] != [each.name for each in other.services] or one.total_mib != other.total_mib:
+    if [each.name for each in one.services] != [
+        each.name for each in other.services
+    ] or one.total_mib != other.total_mib:
         return True
     pairs = [(one.others_mib, other.others_mib, SMALL_MIB)]
     for before, after in zip(one.services, other.services, strict=True):

@@ -43,7 +43,11 @@ class Recorder:
     """Records the manager's events in a ring of files. `tell` (severity, code, fields) is called from the thread, too."""
 
     def __init__(
-        self, manager: Manager, directory: Path, tell: Callable[[str, str, dict[str, str]], None], guard: Guard | None = None
+        self,
+        manager: Manager,
+        directory: Path,
+        tell: Callable[[str, str, dict[str, str]], None],
+        guard: Guard | None = None,
     ) -> None:
         self.guard = guard or Guard("recording")
         self._manager = manager
@@ -91,10 +95,15 @@ class Recorder:
             return
         self._waiting.append(
             Opening(
-                release=__version__, cluster=configuration.cluster, node=configuration.node, boot_id=clock.boot_id(), at=now,
-                wall_ns=time.time_ns(), checkpoint=taken,
+                release=__version__,
+                cluster=configuration.cluster,
+                node=configuration.node,
+                boot_id=clock.boot_id(),
+                at=now,
+                wall_ns=time.time_ns(),
+                checkpoint=taken,
             )
-        )  # fmt: skip
+        )
 
     def _end(self, why: str) -> None:
         with self._lock:
@@ -103,8 +112,6 @@ class Recorder:
             self._is_over = True
         self._waiting.clear()
         self._tell("warning", "recording-ended", {"error": why})
-
-    # ---- in the thread -----------------------------------------------------------------------------------------------
 
     def _work(self) -> None:
         while True:
@@ -147,7 +154,11 @@ class Recorder:
                 batch.append(item)
         if self._ring.add(batch):
             self._is_full = True
-        if any(isinstance(effect, fx.Report) and effect.severity not in _QUIET for _, _, effects in batch for effect in effects):
+        if any(
+            isinstance(effect, fx.Report) and effect.severity not in _QUIET
+            for _, _, effects in batch
+            for effect in effects
+        ):
             self._ring.flush()
 
 

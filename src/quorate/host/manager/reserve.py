@@ -71,7 +71,9 @@ class Reserve:
         """Free an inode if that is what the file system lacks. Return whether one was freed."""
         with contextlib.suppress(OSError):
             room = os.statvfs(self._path.parent)
-            if (room.f_files and not room.f_ffree) or not self._held:  # an exhausted quota does not show in these figures
+            if (
+                room.f_files and not room.f_ffree
+            ) or not self._held:  # an exhausted quota does not show in these figures
                 for path in filter(Path.exists, self._inodes):
                     path.unlink()
                     self._has_all_inodes = False

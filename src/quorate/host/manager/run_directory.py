@@ -20,7 +20,9 @@ from quorate.model.words.reports import sentence
 from .own_attributes import OwnWord
 
 EVERY_NS = 5 * SECOND
-RECOVERED_NS = 15 * SECOND  # without a problem, before it counts as over: a journal that rotates frees space for a moment only
+RECOVERED_NS = (
+    15 * SECOND
+)  # without a problem, before it counts as over: a journal that rotates frees space for a moment only
 _PROBE = "write-probe"
 _NOBODY = -1  # no client waits for the answer
 
@@ -41,7 +43,9 @@ def find_problem(run: Path) -> str:
 class RunDirectoryCheck:
     """Reports a run directory that is full, and refills its reserve when there is room. Call `check` often."""
 
-    def __init__(self, run: Path, post: Callable[[events.Event], None], log: Callable[[str, str, dict[str, str]], None]) -> None:
+    def __init__(
+        self, run: Path, post: Callable[[events.Event], None], log: Callable[[str, str, dict[str, str]], None]
+    ) -> None:
         self._run, self._post, self._log = run, post, log
         self._attribute = OwnWord(RUN_DIRECTORY_FULL, post)
         self._next_at = 0
@@ -52,7 +56,9 @@ class RunDirectoryCheck:
         self._attribute.forget()
 
     def check(self, now: int) -> None:
-        self._next_at = self._next_at or now + EVERY_NS  # the first check waits until the manager has joined the cluster
+        self._next_at = (
+            self._next_at or now + EVERY_NS
+        )  # the first check waits until the manager has joined the cluster
         if now < self._next_at:
             return
         self._next_at = now + EVERY_NS

@@ -210,7 +210,6 @@ class SchedulerClient:
             self._connection = None
 
 
-# ---- inputs that killed the scheduler --------------------------------------------------------------------------------
 # Inputs in which the scheduler's process ended: it could not keep them itself, as it does with all others.
 
 
@@ -256,8 +255,12 @@ class KilledInputs:
         try:
             directories.own(self._directory, 0o750)
             atomic_file.write(path, bz2.compress(cib, 6), 0o640, durable=False, is_masked=True)  # passwords are in it
-            kept = sorted(self._directory.glob("pe-error-*.bz2"), key=lambda each: (each == path, each.stat().st_mtime_ns))
+            kept = sorted(
+                self._directory.glob("pe-error-*.bz2"), key=lambda each: (each == path, each.stat().st_mtime_ns)
+            )
             for old in kept[:-KILLED_INPUTS_MAX]:
                 old.unlink()
         except OSError as error:
-            self._tell("warning", "storage-failed", {"what": "The scheduler's last input", "error": str(error.strerror)})
+            self._tell(
+                "warning", "storage-failed", {"what": "The scheduler's last input", "error": str(error.strerror)}
+            )

@@ -76,8 +76,6 @@ class Storage:
         self._journal_bytes = 0
         self._broken = ""
 
-    # ---- the four operations ------------------------------------------------------------------------------------
-
     def load(self) -> StoredState:
         """Read what is there; once, before anything else. Repairs what was damaged, and says so."""
         self._open_directory()
@@ -232,8 +230,6 @@ class Storage:
             os.close(self._lock)
             self._lock = None
 
-    # ---- loading ------------------------------------------------------------------------------------------------
-
     def _open_directory(self) -> None:
         path = self.directory
         try:
@@ -368,8 +364,6 @@ class Storage:
         except OSError as error:
             raise _failed("cut", path, error) from error
 
-    # ---- writing ------------------------------------------------------------------------------------------------
-
     def _write_whole(self, name: str, data: bytes) -> None:
         path = self.directory / name
         try:
@@ -420,14 +414,8 @@ class Storage:
                     (self.directory / form.format(number)).unlink(missing_ok=True)
 
 
-# ---- names --------------------------------------------------------------------------------------------------------
-
-
 def _fork_name(plain: str, number: int) -> str:
     return f"{plain}.xml" if number == 0 else f"{plain}.{number}.xml"
-
-
-# ---- files --------------------------------------------------------------------------------------------------------
 
 
 def _write_all(descriptor: int, data: bytes, offset: int) -> None:
@@ -441,7 +429,11 @@ def _write_all(descriptor: int, data: bytes, offset: int) -> None:
 def _keep_newest(directory: Path, pattern: str, count: int, latest: str) -> None:
     """Delete all but `count` files. The file `latest` was just written, and stays even if the clock was set back."""
     try:
-        aged = sorted(directory.glob(pattern), key=lambda path: (path.name == latest, path.stat().st_mtime_ns, path.name), reverse=True)
+        aged = sorted(
+            directory.glob(pattern),
+            key=lambda path: (path.name == latest, path.stat().st_mtime_ns, path.name),
+            reverse=True,
+        )
         for path in aged[count:]:
             path.unlink(missing_ok=True)
     except OSError:

@@ -100,7 +100,12 @@ class Writer:
         self._thread.start()
 
     def put(
-        self, effect: effects.SaveState | effects.AppendJournal | effects.SavePromise | effects.SavePromiseTable | effects.SaveFork
+        self,
+        effect: effects.SaveState
+        | effects.AppendJournal
+        | effects.SavePromise
+        | effects.SavePromiseTable
+        | effects.SaveFork,
     ) -> None:
         """The configuration is serialised before this returns."""
         if isinstance(effect, effects.SaveState):
@@ -197,10 +202,13 @@ def _what(job: _Job) -> str:
         return "The configuration"
     if isinstance(job, _Fork):
         return f"The fork {job.name}"
-    return "A promise" if isinstance(job, (effects.SavePromise, effects.SavePromiseTable)) else "A change of the configuration"
+    return (
+        "A promise"
+        if isinstance(job, (effects.SavePromise, effects.SavePromiseTable))
+        else "A change of the configuration"
+    )
 
 
-# ---- the history -----------------------------------------------------------------------------------------------------
 # Writes the history of the configuration: what the state's disk has taken, kept for months and not for ten generations.
 # Called by the storage thread, after the state itself is durable. Nothing here is flushed: after a power cut the next start stores the
 # whole configuration again. Bounded by the size of all files and by the age of each; the newest one stays.
@@ -306,7 +314,9 @@ def _after(behind: Reaches, position: Position, change: bytes) -> Reaches:
 
 def _without_status(document: bytes) -> bytes:
     """A document without its status, and without what changes with the status or is one node's view of the moment."""
-    root = etree.fromstring(document, etree.XMLParser(resolve_entities=False, no_network=True, huge_tree=True))  # our own writing
+    root = etree.fromstring(
+        document, etree.XMLParser(resolve_entities=False, no_network=True, huge_tree=True)
+    )  # our own writing
     for status in root.findall("status"):
         root.remove(status)
     root.set("num_updates", "0")

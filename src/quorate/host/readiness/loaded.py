@@ -16,7 +16,9 @@ from quorate.model.sentences import say
 
 from .paths import Reach, is_below, kind_of, text_of
 
-_CODE_PARAMETER = re.compile(r"bin|exe|prog|script|cmd|command|ctl$|conf|cfg|cnf|env|rc$|httpd|daemon|plugin|module|hook", re.IGNORECASE)
+_CODE_PARAMETER = re.compile(
+    r"bin|exe|prog|script|cmd|command|ctl$|conf|cfg|cnf|env|rc$|httpd|daemon|plugin|module|hook", re.IGNORECASE
+)
 _DIRECTIVE = re.compile(
     r"(?:^|[;{])[ \t]*(?:!?include\w*|load_?module[ \t]+\w+(?=[ \t])|load_?(?:module|file)"
     r"|lua-load[\w-]*|plugin[-_]dir|source|\.|serverroot)"
@@ -38,7 +40,9 @@ def parameter_paths(parameters: Mapping[str, str]) -> Iterator[str]:
     """Yield the programs and the configuration that the parameters name, also those that do not exist yet."""
     for name, value in parameters.items():
         for path in _ABSOLUTE.findall(value):
-            if is_program(path) or (_CODE_PARAMETER.search(name) and not _is_output(path) and kind_of(path) in ("", "file", "folder")):
+            if is_program(path) or (
+                _CODE_PARAMETER.search(name) and not _is_output(path) and kind_of(path) in ("", "file", "folder")
+            ):
                 yield path
 
 
@@ -46,9 +50,11 @@ def loaded_paths(parameters: Mapping[str, str], reach: Reach, more: Iterable[str
     """Return the service's programs and configuration. `more` names files that its test reads by default. Raises NotChecked."""
     named = [*parameter_paths(parameters), *more]
     reached = [
-        path for path, origin in reach.found.items()
-        if is_program(path) or (path in reach.texts and not _is_output(path) and (origin.depth == 0 or is_below(path, ("/etc",))))
-    ]  # fmt: skip
+        path
+        for path, origin in reach.found.items()
+        if is_program(path)
+        or (path in reach.texts and not _is_output(path) and (origin.depth == 0 or is_below(path, ("/etc",))))
+    ]
     patterns = [_directory_of(pattern) for pattern in reach.patterns if is_below(pattern, ("/etc",))]
     return tuple(dict.fromkeys((*_with_includes([*named, *reached]), *patterns)))
 

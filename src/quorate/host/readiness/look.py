@@ -130,7 +130,9 @@ def _of_one(look: Look, candidate: Candidate, contents: Contents, around: _Aroun
 
 def _encodable(found: Iterable[Fact]) -> tuple[Fact, ...]:
     """Return each fact once, and at most `FACTS_MAX`. Names of files need not be UTF-8."""
-    return tuple(Fact(fact.kind, *map(kernel.decode_name, (fact.name, fact.value, fact.by))) for fact in dict.fromkeys(found))[:FACTS_MAX]
+    return tuple(
+        Fact(fact.kind, *map(kernel.decode_name, (fact.name, fact.value, fact.by))) for fact in dict.fromkeys(found)
+    )[:FACTS_MAX]
 
 
 def _processes(candidate: Candidate) -> set[int]:
@@ -186,7 +188,12 @@ def _binaries(candidate: Candidate) -> Iterator[Fact]:
 
 
 def _network(
-    candidate: Candidate, reach: Reach, processes: set[int], programs: tuple[str, ...], around: _Around, texts: list[str]
+    candidate: Candidate,
+    reach: Reach,
+    processes: set[int],
+    programs: tuple[str, ...],
+    around: _Around,
+    texts: list[str],
 ) -> Iterator[Fact]:
     pids = set(processes)
     if candidate.is_active:

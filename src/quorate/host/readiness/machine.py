@@ -12,10 +12,22 @@ from quorate.model.readiness import Fact
 
 # Of the kernel's many settings these few stop services or change how they work
 SETTINGS = (
-    "fs.aio-max-nr", "kernel.sem", "kernel.shmall", "kernel.shmmax", "net.core.somaxconn", "net.ipv4.conf.all.arp_ignore",
-    "net.ipv4.conf.all.rp_filter", "net.ipv4.ip_forward", "net.ipv4.ip_nonlocal_bind", "net.ipv4.ip_unprivileged_port_start",
-    "net.ipv6.bindv6only", "net.ipv6.conf.all.disable_ipv6", "vm.max_map_count", "vm.nr_hugepages", "vm.overcommit_memory",
-)  # fmt: skip
+    "fs.aio-max-nr",
+    "kernel.sem",
+    "kernel.shmall",
+    "kernel.shmmax",
+    "net.core.somaxconn",
+    "net.ipv4.conf.all.arp_ignore",
+    "net.ipv4.conf.all.rp_filter",
+    "net.ipv4.ip_forward",
+    "net.ipv4.ip_nonlocal_bind",
+    "net.ipv4.ip_unprivileged_port_start",
+    "net.ipv6.bindv6only",
+    "net.ipv6.conf.all.disable_ipv6",
+    "vm.max_map_count",
+    "vm.nr_hugepages",
+    "vm.overcommit_memory",
+)
 UNIT_FOLDERS = (
     "/etc/systemd/system",
     "/run/systemd/system",
@@ -61,14 +73,25 @@ def outside(parameters: Mapping[str, str], is_active: bool) -> Iterator[Fact]:
     """A disk of the cluster that the machine mounts itself: at boot, or now."""
     folder = parameters.get("directory", "").rstrip("/")
     device = parameters.get("device", "")
-    wanted = {device if device.startswith(("/dev/", "UUID=", "LABEL=")) else "", folder} - {""}  # others may mount a share, too
+    wanted = {device if device.startswith(("/dev/", "UUID=", "LABEL=")) else "", folder} - {
+        ""
+    }  # others may mount a share, too
     for table, kind in (("/etc/fstab", "in-fstab"), ("/proc/mounts", "mounted")):
         try:
-            rows = [line.split() for line in Path(table).read_text(errors="replace").splitlines() if not line.lstrip().startswith("#")]
+            rows = [
+                line.split()
+                for line in Path(table).read_text(errors="replace").splitlines()
+                if not line.lstrip().startswith("#")
+            ]
         except OSError:
             continue
         for row in rows:
-            if len(row) > 3 and wanted & set(row[:2]) and "noauto" not in row[3].split(",") and not (kind == "mounted" and is_active):
+            if (
+                len(row) > 3
+                and wanted & set(row[:2])
+                and "noauto" not in row[3].split(",")
+                and not (kind == "mounted" and is_active)
+            ):
                 yield Fact(kind, folder or row[1], row[0])
 
 

@@ -15,7 +15,9 @@ from quorate.model.readiness import Fact
 from quorate.model.untrusted import decode_json
 
 _HOLDER = re.compile(r'\("([^"]+)",pid=(\d+)')
-_INTERPRETERS = re.compile(r"/(?:python|perl|ruby|php|node|java|bash|dash|sh)[\d.]*$")  # their other programs have ports, too
+_INTERPRETERS = re.compile(
+    r"/(?:python|perl|ruby|php|node|java|bash|dash|sh)[\d.]*$"
+)  # their other programs have ports, too
 _COMMANDS_MAX = 20
 ADDRESS_AGENTS = ("IPaddr2", "IPaddr", "SharedAddress", "IPsrcaddr")
 HOSTS = "/etc/hosts"

@@ -35,8 +35,9 @@ def installed() -> Mapping[str, Package]:
         rows = (line.split("\t") for line in output(["dpkg-query", "-W", "-f", asked]).splitlines())
         return {
             row[0]: Package(version=row[2], state=row[1].strip(), needs=_names(row[3]))
-            for row in rows if len(row) == 4 and row[1][1:2] not in ("n", "c")
-        }  # fmt: skip
+            for row in rows
+            if len(row) == 4 and row[1][1:2] not in ("n", "c")
+        }
     if shutil.which("rpm"):
         rows = (
             line.split("\t")

@@ -19,7 +19,6 @@ import msgspec
 from quorate.model.readiness import PATHS_MAX, Fact
 from quorate.model.secrets import names_a_secret
 
-# ---- which paths are needed ------------------------------------------------------------------------------------------
 # Which paths a service needs: those that its parameters name, those that these files name, and so on.
 # No knowledge of the service is used. A path counts if it is absolute, a pattern, or a word that is a file beside the file that names it.
 
@@ -165,9 +164,6 @@ class Reach:
             self._name(inner, path, folders, depth + 1)
 
 
-# ---- facts -----------------------------------------------------------------------------------------------------------
-
-
 _LINES_MAX = 5000
 _CERTIFICATES_MAX = 8  # in one file; more are a collection of authorities
 _OWN_BY_NATURE = re.compile(r"^\W*(?:server|node|broker)[-_. ]?id\b|^\W*report[-_]host\b", re.IGNORECASE)
@@ -175,9 +171,13 @@ _LOGIN = re.compile(r"://[^/@\s]*@")
 _NAME = re.compile(r"[\w.-]+")
 _CERTIFICATE = b"-----BEGIN CERTIFICATE-----"
 _KINDS = (
-    (stat.S_ISREG, "file"), (stat.S_ISDIR, "folder"), (stat.S_ISBLK, "device"), (stat.S_ISCHR, "device"), (stat.S_ISSOCK, "socket"),
+    (stat.S_ISREG, "file"),
+    (stat.S_ISDIR, "folder"),
+    (stat.S_ISBLK, "device"),
+    (stat.S_ISCHR, "device"),
+    (stat.S_ISSOCK, "socket"),
     (stat.S_ISFIFO, "pipe"),
-)  # fmt: skip
+)
 
 
 @cache
@@ -284,7 +284,9 @@ def _of_pem(path: str, text: str, by: str, contents: Contents) -> Iterator[Fact]
             yield Fact("certificate", path, str(ends), by)
             yield Fact("certificate-from", path, str(begins), by)
             names = {name.lower() for each in listed for name in each.get_values_for_type(x509.DNSName)}
-            yield Fact("certificate-for", path, " ".join(sorted(name for name in names if not contents.is_own(name))), by)
+            yield Fact(
+                "certificate-for", path, " ".join(sorted(name for name in names if not contents.is_own(name))), by
+            )
 
 
 def all_facts(reach: Reach, disks: Sequence[str], contents: Contents) -> Iterator[Fact]:

@@ -76,10 +76,13 @@ def limits(users: Iterable[str]) -> Iterator[Fact]:
             continue
     for user in users:
         found = {(row[1], row[2]): row[3] for row in rows if len(row) == 4 and row[0] in ("*", user)}
-        yield Fact("limits", user, ", ".join(f"{kind} {name} {value}" for (kind, name), value in sorted(found.items())) or "none")
+        yield Fact(
+            "limits",
+            user,
+            ", ".join(f"{kind} {name} {value}" for (kind, name), value in sorted(found.items())) or "none",
+        )
 
 
-# ---- users and groups ------------------------------------------------------------------------------------------------
 # Users and groups that a service needs: they exist, their numbers, their other groups, their shell, and whether they may still log in.
 
 

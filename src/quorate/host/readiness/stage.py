@@ -20,7 +20,6 @@ from quorate.model.sentences import Said
 from .loaded import is_program, loaded_paths, parameter_paths
 from .paths import Reach
 
-# ---- the services' own tests -----------------------------------------------------------------------------------------
 # What services say themselves of their settings: `nginx -t` and its like. They find what the agents do not look at.
 
 _Maker = Callable[[Mapping[str, str]], "tuple[str, ...] | None"]
@@ -78,9 +77,15 @@ def _postgres(given: Mapping[str, str]) -> tuple[str, ...] | None:
 
 
 _TESTS: Mapping[str, _Maker] = {
-    "nginx": _nginx, "apache": _apache, "named": _named, "mysql": _mysql, "mariadb": _mysql, "anything": _anything, "haproxy": _haproxy,
+    "nginx": _nginx,
+    "apache": _apache,
+    "named": _named,
+    "mysql": _mysql,
+    "mariadb": _mysql,
+    "anything": _anything,
+    "haproxy": _haproxy,
     "pgsql": _postgres,
-}  # fmt: skip
+}
 
 
 def _own_test(candidate: Candidate) -> tuple[str, ...] | None:
@@ -92,9 +97,6 @@ def _own_test(candidate: Candidate) -> tuple[str, ...] | None:
     return argv if argv and os.path.exists(argv[0]) else None
 
 
-# ---- the service's user ----------------------------------------------------------------------------------------------
-
-
 _USER_PARAMETERS = ("user", "runas", "run_as", "run_as_user", "username")
 _USER_DEFAULTS = {"pgsql": "postgres", "mysql": "mysql", "mariadb": "mysql"}
 _START_AS_ROOT = ("nginx", "apache", "haproxy")  # they read their configuration before they change their user
@@ -102,7 +104,12 @@ _START_AS_ROOT = ("nginx", "apache", "haproxy")  # they read their configuration
 _LOAD_NO_CONFIGURATION = ("anything", "pgsql", "mysql", "mariadb", "galera", "redis")
 _DEFAULT_CONFIGURATION = {
     "nginx": ("/etc/nginx/nginx.conf",),
-    "apache": ("/etc/apache2/envvars", "/etc/apache2/apache2.conf", "/etc/httpd/conf/httpd.conf", "/etc/sysconfig/httpd"),
+    "apache": (
+        "/etc/apache2/envvars",
+        "/etc/apache2/apache2.conf",
+        "/etc/httpd/conf/httpd.conf",
+        "/etc/sysconfig/httpd",
+    ),
 }
 
 
@@ -114,9 +121,6 @@ def service_user(candidate: Candidate) -> str:
     names = ("pgdba",) if candidate.agent == "pgsql" else (f"{candidate.agent}_user", *_USER_PARAMETERS)
     user = next(filter(None, map(parameters.get, names)), _USER_DEFAULTS.get(candidate.agent, "")).partition(":")[0]
     return "" if user == "root" else user
-
-
-# ---- libraries -------------------------------------------------------------------------------------------------------
 
 
 _MISSING_LIBRARY = re.compile(r"^\s*(\S+) => not found", re.MULTILINE)
@@ -131,7 +135,9 @@ def library_facts(candidate: Candidate, programs: Iterable[str], libraries: list
     """
     for program in filter(_is_elf, programs):
         try:
-            text = run(["ldd", program], loads=(program,), sandbox=Sandbox(user=service_user(candidate) or "nobody")).out
+            text = run(
+                ["ldd", program], loads=(program,), sandbox=Sandbox(user=service_user(candidate) or "nobody")
+            ).out
             if _MISSING_LIBRARY.search(text) or not _FOUND_LIBRARY.search(text):  # perhaps only root can read it
                 text = _ldd_as_root(candidate, program, text)
         except NotChecked as refusal:
@@ -155,9 +161,6 @@ def _is_elf(program: str) -> bool:
         return False  # the facts of its path report it
 
 
-# ---- the agent and the test ------------------------------------------------------------------------------------------
-
-
 CHECK_SECONDS = 20
 # Agents that look at the machine's own cards, or at another machine
 _NEED_THE_NETWORK = (
@@ -178,7 +181,10 @@ def facts(look: Look, candidate: Candidate, reach: Reach, libraries: Iterable[st
         disks=tuple(place for place, is_mounted in look.disks.items() if not is_mounted),
         directories=tuple(path if not os.path.splitext(path)[1] else os.path.dirname(path) for path in reach.found),
     )
-    defaults = (*_DEFAULT_CONFIGURATION.get(candidate.agent, ()), *(word for word in test or () if word.startswith("/")))
+    defaults = (
+        *_DEFAULT_CONFIGURATION.get(candidate.agent, ()),
+        *(word for word in test or () if word.startswith("/")),
+    )
     try:
         loads = (*loaded_paths(candidate.all_parameters, reach, defaults), *libraries)
     except NotChecked as refusal:
@@ -205,10 +211,24 @@ def _validate(candidate: Candidate, sandbox: Sandbox, loads: tuple[str, ...]) ->
     """
     argv, environ = (candidate.program, "validate-all"), candidate.environment
     as_root = loads
-    if sandbox.user and candidate.agent in _LOAD_NO_CONFIGURATION and Path(candidate.program).parent.name == "heartbeat":
-        as_root = () if candidate.agent == "anything" else tuple(filter(is_program, parameter_paths(candidate.all_parameters)))
+    if (
+        sandbox.user
+        and candidate.agent in _LOAD_NO_CONFIGURATION
+        and Path(candidate.program).parent.name == "heartbeat"
+    ):
+        as_root = (
+            ()
+            if candidate.agent == "anything"
+            else tuple(filter(is_program, parameter_paths(candidate.all_parameters)))
+        )
     try:
-        result = run(argv, loads=as_root, sandbox=msgspec.structs.replace(sandbox, user=""), environ=environ, seconds=CHECK_SECONDS)
+        result = run(
+            argv,
+            loads=as_root,
+            sandbox=msgspec.structs.replace(sandbox, user=""),
+            environ=environ,
+            seconds=CHECK_SECONDS,
+        )
     except NotChecked:
         if not sandbox.user:
             raise

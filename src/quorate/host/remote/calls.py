@@ -31,7 +31,9 @@ from quorate.model.settings import SerialLink, Settings
 from .link import LinkBroken, RemoteLink, call
 
 QUESTIONS_MAX = 256  # of one remote node that are not answered
-CALLER_CHARACTERS_MAX = 64 * 1024  # the name of who asks there, and those of his groups: all members keep who has changed something
+CALLER_CHARACTERS_MAX = (
+    64 * 1024
+)  # the name of who asks there, and those of his groups: all members keep who has changed something
 _POKE = remote.encode(remote.Poke())
 _RC_PERMISSION, _RC_BUSY = 4, 11
 Post = Callable[[events.Outer], None]
@@ -41,7 +43,9 @@ class Calls:
     """The manager's connections to remote nodes. `post` takes the events for the manager; `heard` waits until it has handled what a remote
     node has said: so that comes in turn with all else, however much it is. Made inside the running loop."""
 
-    def __init__(self, settings: Settings, secrets: Path, post: Post, heard: Callable[[str], Awaitable[None]] | None = None) -> None:
+    def __init__(
+        self, settings: Settings, secrets: Path, post: Post, heard: Callable[[str], Awaitable[None]] | None = None
+    ) -> None:
         self._settings = settings
         self._secrets = SecretStore(secrets)
         self._post = post
@@ -76,8 +80,6 @@ class Calls:
         for node in list(self._tasks):
             self._hang_up(node)
         await asyncio.gather(*self._ending, return_exceptions=True)
-
-    # ---- a connection -----------------------------------------------------------------------------------------------
 
     async def _converse(self, effect: effects.CallRemote) -> None:
         node = effect.node
@@ -118,7 +120,9 @@ class Calls:
         if not effect.is_of_machine:
             return effect
         links = (link for link in self._settings.links if not isinstance(link, SerialLink))
-        address = next((link.addresses[effect.address] for link in links if effect.address in link.addresses), effect.address)
+        address = next(
+            (link.addresses[effect.address] for link in links if effect.address in link.addresses), effect.address
+        )
         return msgspec.structs.replace(effect, address=address)
 
     @staticmethod
@@ -150,15 +154,18 @@ class Calls:
         if request.operation == "start" and (guest := request.meta.get(bundles.NODE)):
             with contextlib.suppress(AuthKeyError):
                 text = remote_key.render(remote_key_of(self._settings, guest))
-                found.append(Secret(resource=resource, parameter=bundle_keys.SECRET, value=text, changed_at=time.time_ns()))
+                found.append(
+                    Secret(resource=resource, parameter=bundle_keys.SECRET, value=text, changed_at=time.time_ns())
+                )
         return tuple(found)
-
-    # ---- commands that are called there -----------------------------------------------------------------------------
 
     def _asked(self, link: RemoteLink, node: str, asked: remote.Question) -> None:
         request, refusal = asked.request, None
         if not isinstance(request, rights.OPEN):
-            refusal = (_RC_PERMISSION, f"{node} is a remote node, which may not ask for this; do it on a node of the cluster")
+            refusal = (
+                _RC_PERMISSION,
+                f"{node} is a remote node, which may not ask for this; do it on a node of the cluster",
+            )
         elif len(asked.user) + sum(map(len, asked.groups)) > CALLER_CHARACTERS_MAX:
             refusal = (_RC_PERMISSION, f"the names of the user and his groups on {node} are too long")
         elif sum(each[0] is link for each in self._clients.values()) >= QUESTIONS_MAX:
@@ -173,7 +180,9 @@ class Calls:
             self._clients[number] = (link, node, asked.client)
         if isinstance(request, protocol.AttributeSet | protocol.AttributeQuery) and request.node is None:
             request = msgspec.structs.replace(request, node=node)  # who asks means his own
-        event = events.Asked(client=number, uid=asked.uid, user=asked.user, groups=asked.groups, request=request, remote=node)
+        event = events.Asked(
+            client=number, uid=asked.uid, user=asked.user, groups=asked.groups, request=request, remote=node
+        )
         self._post(event)
 
     def _gone(self, link: RemoteLink, client: int) -> None:

@@ -45,7 +45,6 @@ from quorate.model.state import left_running, optional_parts
 from . import container
 from .link import GREETING_BYTES_MAX, GREETING_S, LinkBroken, RemoteLink, answer
 
-# ---- timers ----------------------------------------------------------------------------------------------------------
 # Timers by name on an asyncio loop, by the core's clock.
 
 
@@ -84,9 +83,6 @@ class Alarm:
         self._arm()
 
 
-# ---- the daemon ------------------------------------------------------------------------------------------------------
-
-
 KEY_FILE = "/etc/quorate/remotekey"
 RUN_DIR = "/run/quorate"
 SOCKET = "manager.sock"  # where commands look for a cluster
@@ -110,14 +106,20 @@ class Daemon:
         self._secrets = SecretStore(run / "secrets")
         variables = {"QUORATE_RUN": str(run)}
         settings = AgentSettings(
-            run_directory=run, variables=variables, secrets=self._secrets.directory,
+            run_directory=run,
+            variables=variables,
+            secrets=self._secrets.directory,
             bundle_key=lambda container, node: self._secrets.get(container, bundle_keys.SECRET),
-        )  # fmt: skip
+        )
         self._guards = Guards(asyncio.get_running_loop())
-        self._guards.on_fault = lambda part, error, _: log.write("error", optional_parts.REPORT, {"part": part, "error": error})
+        self._guards.on_fault = lambda part, error, _: log.write(
+            "error", optional_parts.REPORT, {"part": part, "error": error}
+        )
         self._agents = AgentRunner(asyncio.get_running_loop(), self._handle, settings, self._guards["events"])
         self._session: RemoteLink | None = None
-        self._callers: dict[asyncio.Task[None], str] = {}  # the oldest first; from where, "" once it has proved to be of the cluster
+        self._callers: dict[
+            asyncio.Task[None], str
+        ] = {}  # the oldest first; from where, "" once it has proved to be of the cluster
         self._stranger_told_at = -SECOND
         self._wall = -1
         self._reported: dict[str, tuple[RemoteLink, str | None]] = {}  # by attribute
@@ -128,7 +130,9 @@ class Daemon:
         """Serve the cluster until this process is told to stop, and the cluster has let it go."""
         for orphan in self._agents.prepare():
             severity = "error" if orphan.outcome == "survives" else "notice"
-            self._log.write(severity, "orphan", {"what": orphan.what, "pid": str(orphan.pid), "outcome": orphan.outcome})
+            self._log.write(
+                severity, "orphan", {"what": orphan.what, "pid": str(orphan.pid), "outcome": orphan.outcome}
+            )
         if why := self._agents.services.groups.why_not:
             self._log.write("notice", "no-service-groups", {"why": why})
         loop = asyncio.get_running_loop()
@@ -182,12 +186,15 @@ class Daemon:
             return
         self._reported[name] = self._session, value
         request = protocol.AttributeSet(
-            serial=0, request=f"own-{os.urandom(8).hex()}", node=self._node.name, name=name, value=value,
-            private=True, wait=False,
-        )  # fmt: skip
+            serial=0,
+            request=f"own-{os.urandom(8).hex()}",
+            node=self._node.name,
+            name=name,
+            value=value,
+            private=True,
+            wait=False,
+        )
         self._asked(events.Asked(client=_NOBODY, uid=0, user="root", request=request))
-
-    # ---- events and effects -----------------------------------------------------------------------------------------
 
     def _handle(self, event: events.Event) -> None:
         now, wall = clock.now(), clock.wall()
@@ -222,9 +229,9 @@ class Daemon:
             places.save_facts(self._facts_file, data)
             run_reserve.fill(self._facts_file.parent)
         except OSError as error:
-            self._log.write("error", "storage-failed", {"what": "What a restart must know", "error": str(error.strerror)})
-
-    # ---- sessions ---------------------------------------------------------------------------------------------------
+            self._log.write(
+                "error", "storage-failed", {"what": "What a restart must know", "error": str(error.strerror)}
+            )
 
     def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Accept a connection. For one more, the address that has most strangers loses its oldest: who connects and says nothing keeps no
@@ -314,11 +321,13 @@ class Daemon:
                 return
             atomic_file.write(self._key_file.resolve(), text.encode(), 0o600)  # a link to it stays one
         except (OSError, AuthKeyError) as error:
-            self._log.write("error", "remote-not-renewed", {"file": str(self._key_file), "error": str(error), "node": self._node.name})
+            self._log.write(
+                "error",
+                "remote-not-renewed",
+                {"file": str(self._key_file), "error": str(error), "node": self._node.name},
+            )
         else:
             self._log.write("notice", "remote-renewed", {"file": str(self._key_file)})
-
-    # ---- commands that are called here ------------------------------------------------------------------------------
 
     def _asked(self, event: events.Event) -> None:
         """Pass a request from the local socket to the cluster, as from the user whom the kernel names."""
@@ -327,7 +336,9 @@ class Daemon:
                 why = "no node of the cluster is connected to this remote node; `crm_mon` on a cluster node tells more"
                 self._ipc.answer(event.client, protocol.Reply(serial=request.serial, rc=_RC_DISCONNECTED, message=why))
             case events.Asked():
-                asked = remote.Question(client=event.client, uid=event.uid, user=event.user, groups=event.groups, request=event.request)
+                asked = remote.Question(
+                    client=event.client, uid=event.uid, user=event.user, groups=event.groups, request=event.request
+                )
                 self._carry_out([Say(asked)])
             case events.ClientGone():
                 self._carry_out([Say(remote.Gone(client=event.client))])
@@ -357,7 +368,9 @@ def load_key(path: Path) -> remote_key.RemoteKey:
 @click.command()
 @click.option("--key", "key_file", default=KEY_FILE, show_default=True, help="The key file of this remote node.")
 @click.option("--address", help="Listen on this address only. Default: on all.")
-@click.option("--port", type=click.IntRange(1, 65535), default=remote.PORT, show_default=True, help="The TCP port to listen on.")
+@click.option(
+    "--port", type=click.IntRange(1, 65535), default=remote.PORT, show_default=True, help="The TCP port to listen on."
+)
 @click.option("--run-dir", default=RUN_DIR, show_default=True, help="The directory for sockets.")
 @click.option("--log-file", default="", help="The log. Default: standard error.")
 def run(key_file: str, address: str | None, port: int, run_dir: str, log_file: str) -> int:
@@ -399,5 +412,8 @@ def run(key_file: str, address: str | None, port: int, run_dir: str, log_file: s
         return asyncio.run(serve())
     except OSError as error:
         why = os.strerror(error.errno) if error.errno and error.errno > 0 else str(error)
-        click.echo(f"error: {address or 'any address'}, port {port}: cannot listen: {why}; choose another --port or --address", err=True)
+        click.echo(
+            f"error: {address or 'any address'}, port {port}: cannot listen: {why}; choose another --port or --address",
+            err=True,
+        )
         return 1

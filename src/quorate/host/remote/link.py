@@ -15,7 +15,6 @@ from quorate.handshake import HELLO_BYTES, MAGIC_BYTES, TAG_BYTES, Forged, Seal
 from quorate.model.files.authkey import AuthKey
 from quorate.model.messages import protocol
 
-# ---- the handshake ---------------------------------------------------------------------------------------------------
 # What makes the connection to a remote node private and authentic: the handshake (`quorate.handshake`) with that node's key.
 
 
@@ -35,16 +34,15 @@ def answered(hello: bytes, keys: Sequence[AuthKey]) -> tuple[bytes, Seal]:
         raise Forged("it does not speak as a quorate of this version does")
     epoch = hello[MAGIC_BYTES]
     if all(key.epoch != epoch for key in keys):
-        raise Forged(f"it has the key of epoch {epoch}, and this node has not; bring a new key file here (`quorate remote-key NAME`)")
+        raise Forged(
+            f"it has the key of epoch {epoch}, and this node has not; bring a new key file here (`quorate remote-key NAME`)"
+        )
     reply, _, seal = handshake.answered(_LANGUAGE, hello, [_secret(key) for key in keys])
     return reply, seal
 
 
 def _secret(key: AuthKey) -> handshake.Secret:
     return handshake.Secret(key.secret, key.epoch)
-
-
-# ---- the connection --------------------------------------------------------------------------------------------------
 
 
 CONNECT_S = 2.0  # a machine that is there answers at once, however busy it is; one that comes back is soon called again
@@ -83,7 +81,9 @@ class RemoteLink:
         sealed = self._seal.seal(data)
         self._writer.write(frames.frame(sealed))
 
-    async def serve(self, hear: Callable[[bytes], None], poke: bytes, handled: Callable[[], Awaitable[None]] | None = None) -> None:
+    async def serve(
+        self, hear: Callable[[bytes], None], poke: bytes, handled: Callable[[], Awaitable[None]] | None = None
+    ) -> None:
         """Receive messages until the connection ends, which is always by Broken. `poke`: the message that says nothing but that this side
         lives. `handled`: awaited before the next message is read, so that the other side cannot say more than is worked off."""
         poking = asyncio.get_running_loop().create_task(self._poke(poke))

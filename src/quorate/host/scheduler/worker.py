@@ -126,7 +126,9 @@ class Inputs:
     def _write(self, number: int, cib: bytes) -> None:
         """Write one input. Losing one is no harm: nothing but people's curiosity depends on it."""
         with contextlib.suppress(OSError):
-            atomic_file.write(self._path(number), bz2.compress(cib, 6), 0o640, durable=False, is_masked=True)  # passwords are in it
+            atomic_file.write(
+                self._path(number), bz2.compress(cib, 6), 0o640, durable=False, is_masked=True
+            )  # passwords are in it
             self._mark.write_text(str(number))
 
     def _drop(self, most: int) -> None:
@@ -200,7 +202,9 @@ def schedule(cib: bytes, wall: int) -> tuple[Graph, tuple[str, ...]]:
     it into an answer."""
     result = schedule_bytes(cib, LocalTime(wall, clock.zone()))
     told = (message for message in result.messages if message.level in ("error", "warning"))
-    return result.graph, tuple(f"{message.text} ({message.place})" if message.place else message.text for message in told)
+    return result.graph, tuple(
+        f"{message.text} ({message.place})" if message.place else message.text for message in told
+    )
 
 
 def bound_memory() -> None:

@@ -76,7 +76,9 @@ class Clearing:
         own = [entry for entry in living.values() if entry.process.key in self._own]
         if self._killed_at is None and elapsed >= self._limit * TERM_SHARE:
             self._killed_at = elapsed  # after the limit, if the manager was busy
-        deadline = max(self._limit, (self._decided_at or 0.0) + LEAST_S - GRACE_S, (self._killed_at or 0.0) + AFTER_SIGKILL_S)
+        deadline = max(
+            self._limit, (self._decided_at or 0.0) + LEAST_S - GRACE_S, (self._killed_at or 0.0) + AFTER_SIGKILL_S
+        )
         if own and elapsed < deadline:
             parents = {entry.stat.parent for entry in own}
             for entry in own:
@@ -84,11 +86,13 @@ class Clearing:
             self._later(min(max(POLL_S, elapsed / 50), POLL_S_MAX, self._limit / 20), self.poll)
             return
         alive = {entry.process.key for entry in own}
-        self._then(Remains(
-            killed=tuple(process for key, process in self._own.items() if key not in alive),
-            surviving=tuple(entry.process for entry in own),
-            left=tuple(entry.process for entry in living.values() if entry.process.key in self._left),
-        ))  # fmt: skip
+        self._then(
+            Remains(
+                killed=tuple(process for key, process in self._own.items() if key not in alive),
+                surviving=tuple(entry.process for entry in own),
+                left=tuple(entry.process for entry in living.values() if entry.process.key in self._left),
+            )
+        )
 
     def _is_ambiguous(self, living: Survey) -> bool:
         """Return whether several main processes live and none has exited. The agent may have signalled one without waiting for it."""
@@ -102,13 +106,15 @@ class Clearing:
         if not new:
             return
         processes = [
-            process if process.has_exited else msgspec.structs.replace(
+            process
+            if process.has_exited
+            else msgspec.structs.replace(
                 process,
                 is_member=process.is_member or keys[process.pid] in self._own,
                 was_left=process.was_left or keys[process.pid] in self._left,
             )
             for process in self._describe(living)
-        ]  # fmt: skip
+        ]
         own = service_pids(processes, self._own_programs)
         for pid in new:
             (self._own if pid in own else self._left)[keys[pid]] = living[pid].process
@@ -122,7 +128,11 @@ class Clearing:
             process.send(signal.SIGKILL)
         elif process.name in USER_SWITCHES and has_children:
             return  # it exits with its child, and would answer SIGTERM by killing that child after two seconds
-        elif not (process in self._terminated or entry.stat.ignores_sigterm or (is_newcomer and elapsed < found_at + PATIENCE_S)):
+        elif not (
+            process in self._terminated
+            or entry.stat.ignores_sigterm
+            or (is_newcomer and elapsed < found_at + PATIENCE_S)
+        ):
             self._terminated.add(process)
             process.send(signal.SIGTERM)
             process.send(signal.SIGCONT)

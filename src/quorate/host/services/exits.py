@@ -35,11 +35,16 @@ class ExitWatch:
     def __init__(self, loop: Loop, report: Callable[[ServiceNews], None], guard: Guard) -> None:
         self.guard = guard
         self.kernel = KernelWatch(
-            loop, self._on_exit, lambda address: report(ServiceNews(about="address", name=address)),
-            lambda place: report(ServiceNews(about="mount", name=place)), guard,
-        )  # fmt: skip
+            loop,
+            self._on_exit,
+            lambda address: report(ServiceNews(about="address", name=address)),
+            lambda place: report(ServiceNews(about="mount", name=place)),
+            guard,
+        )
         self._report = report
-        self._lines: dict[str, tuple[tuple[Process, ...], ...]] = {}  # of what is watched: each process below the one before
+        self._lines: dict[
+            str, tuple[tuple[Process, ...], ...]
+        ] = {}  # of what is watched: each process below the one before
         self._changed: set[str] = set()  # services that have had an event since their processes were chosen
         self._restless: Counter[str] = Counter()  # how often the exit of a process below another one meant nothing
         self._exits: dict[str, dict[Process, ProcessExit]] = {}
@@ -76,7 +81,12 @@ class ExitWatch:
 
     def supervisors_of_crashed(self, service: str) -> list[Process]:
         """Return the processes below which one has crashed."""
-        return [process for exit in self._exits.get(service, {}).values() if exit.has_crashed for process in exit.supervisors]
+        return [
+            process
+            for exit in self._exits.get(service, {}).values()
+            if exit.has_crashed
+            for process in exit.supervisors
+        ]
 
     def clear_exits(self, service: str) -> None:
         self._exits.pop(service, None)
@@ -97,11 +107,19 @@ class ExitWatch:
     def _on_exit(self, service: str, process: Process | None, status: int | None) -> None:
         has_crashed = is_crash(status)
         was_stopped = status is not None and not has_crashed
-        above = [line[: line.index(process)] for line in self._lines.get(service, ()) if process in line] if process else []
+        above = (
+            [line[: line.index(process)] for line in self._lines.get(service, ()) if process in line] if process else []
+        )
         self._changed.add(service)
         supervisors = tuple(process for line in above for process in line if process.lives())
         if process is not None:
             exit = ProcessExit(heard=ticks_ago(0), supervisors=supervisors, has_crashed=has_crashed)
             self._exits.setdefault(service, {})[process] = exit
-        news = ServiceNews(about="service", name=service, is_supervised=bool(supervisors), has_crashed=has_crashed, was_stopped=was_stopped)
+        news = ServiceNews(
+            about="service",
+            name=service,
+            is_supervised=bool(supervisors),
+            has_crashed=has_crashed,
+            was_stopped=was_stopped,
+        )
         self._report(news)

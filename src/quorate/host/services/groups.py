@@ -67,7 +67,9 @@ class Groups:
     directory."""
 
     def __init__(self, run_directory: Path) -> None:
-        self._folder = FOLDER if run_directory == RUN_DIRECTORY else f"{FOLDER}-{zlib.crc32(os.fsencode(run_directory)):08x}"
+        self._folder = (
+            FOLDER if run_directory == RUN_DIRECTORY else f"{FOLDER}-{zlib.crc32(os.fsencode(run_directory)):08x}"
+        )
         self._base: Path | None = None
         self.why_not = ""  # the end of a sentence
 
@@ -100,7 +102,9 @@ class Groups:
             directories.make(place, 0o755)
         except OSError:
             return None
-        return place if (place / "cgroup.procs").exists() else None  # a service can have the name of one of the kernel's own files
+        return (
+            place if (place / "cgroup.procs").exists() else None
+        )  # a service can have the name of one of the kernel's own files
 
     def processes(self, service: str) -> tuple[int, ...]:
         """The first of them, if there are very many."""

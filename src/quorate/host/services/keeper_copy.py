@@ -14,7 +14,9 @@ from quorate.model import python
 from . import keeper_program
 from .records import Records
 
-_SOURCE = Path(keeper_program.__file__).read_bytes()  # early: an upgrade may replace or remove the file before the next manager begins
+_SOURCE = Path(
+    keeper_program.__file__
+).read_bytes()  # early: an upgrade may replace or remove the file before the next manager begins
 
 
 class KeeperCopy:
@@ -38,5 +40,7 @@ class KeeperCopy:
         """Return the command line that runs an agent with a keeper, or the agent's own if there can be none."""
         file = self._records.file(service)
         command = python.file(str(self.path), group, str(file or ""), *argv)
-        can_run = file is not None and self.path.exists() and os.access(command[0], os.X_OK)  # an upgrade of Python may be under way
+        can_run = (
+            file is not None and self.path.exists() and os.access(command[0], os.X_OK)
+        )  # an upgrade of Python may be under way
         return command if can_run else list(argv)

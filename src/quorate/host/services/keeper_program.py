@@ -43,7 +43,9 @@ def begin(command: list[str]) -> int:
     except OSError as error:
         if error.errno != errno.ENOEXEC:
             raise
-    return os.posix_spawn("/bin/sh", ["/bin/sh", *command], os.environ, setsigdef=IGNORED_BY_PYTHON)  # a script without "#!"
+    return os.posix_spawn(
+        "/bin/sh", ["/bin/sh", *command], os.environ, setsigdef=IGNORED_BY_PYTHON
+    )  # a script without "#!"
 
 
 def wait(agent: int) -> int:
@@ -148,7 +150,9 @@ def spawn_holder(events: str) -> tuple[int, int]:
     It gets the service's group as an open file, and none of the agent's variables: agents search command lines for the names of their
     services, and the variables may contain passwords."""
     command = [*sys.orig_argv[: len(sys.orig_argv) - len(sys.argv) + 1], HOLD]
-    environment = {name: value for name, value in os.environ.items() if name == "LD_LIBRARY_PATH"}  # some Pythons need it
+    environment = {
+        name: value for name, value in os.environ.items() if name == "LD_LIBRARY_PATH"
+    }  # some Pythons need it
     ready, output = os.pipe()
     files = [
         (os.POSIX_SPAWN_OPEN, 0, events, os.O_RDONLY, 0),
@@ -156,7 +160,9 @@ def spawn_holder(events: str) -> tuple[int, int]:
         (os.POSIX_SPAWN_OPEN, 2, os.devnull, os.O_WRONLY, 0),
     ]
     try:
-        return os.posix_spawn(sys.executable, command, environment, file_actions=files, setsid=True, setsigmask=SESSION_STOP_SIGNALS), ready
+        return os.posix_spawn(
+            sys.executable, command, environment, file_actions=files, setsid=True, setsigmask=SESSION_STOP_SIGNALS
+        ), ready
     except OSError:
         os.close(ready)
         raise

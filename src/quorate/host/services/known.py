@@ -44,7 +44,11 @@ class KnownProcesses:
     def load(self) -> None:
         """Take over the main processes that an earlier manager knew."""
         for service, record in self._records.load().items():
-            self._mains[service], self._sessions[service], self._definitions[service] = record.first, record.sessions, record.definition
+            self._mains[service], self._sessions[service], self._definitions[service] = (
+                record.first,
+                record.sessions,
+                record.definition,
+            )
             if record.format < FORMAT:
                 self.set_mains(service, record.first)  # adds the sessions while they can be read
 
@@ -78,14 +82,18 @@ class KnownProcesses:
         # There are no main processes if the manager was restarted during the start, or if the record could not be written.
         self.set_mains(service, self.mains(service) or tuple(dict.fromkeys(root_of(pid, living) for pid in living)))
         self._roots[service] = _roots_of(living) | self._orphans(service)
-        self._died_before_stop[service] = {process.program for process in self.mains(service) if process.program and not process.lives()}
+        self._died_before_stop[service] = {
+            process.program for process in self.mains(service) if process.program and not process.lives()
+        }
 
     def set_mains(self, service: str, mains: tuple[Process, ...]) -> None:
         """Replace the main processes of a service, and store them."""
         self._mains[service] = mains
         former = self._sessions.get(service, {})
         self._sessions[service] = sessions = {main.pid: _session_of(main) or former.get(main.pid, 0) for main in mains}
-        self._records.write(service, KeeperRecord(mains, sessions=sessions, definition=self._definitions.get(service, 0), format=FORMAT))
+        self._records.write(
+            service, KeeperRecord(mains, sessions=sessions, definition=self._definitions.get(service, 0), format=FORMAT)
+        )
 
     def note_ancestors(self, service: str) -> None:
         self._roots[service] = _roots_of(self.survey(service))
@@ -115,7 +123,15 @@ class KnownProcesses:
             self.set_mains(service, tuple(mains.values()))
 
     def forget(self, service: str) -> None:
-        for table in (self._mains, self._sessions, self._definitions, self._roots, self._died_before_stop, self._pid_files, self._adopted):
+        for table in (
+            self._mains,
+            self._sessions,
+            self._definitions,
+            self._roots,
+            self._died_before_stop,
+            self._pid_files,
+            self._adopted,
+        ):
             table.pop(service, None)
         self._records.remove(service)
 
@@ -124,7 +140,12 @@ class KnownProcesses:
         return survey(self._groups, service, known, adopted=self._adopted.get(service, ()))
 
     def describe(
-        self, service: str, living: Survey, supervisors: Collection[Process], is_mount: Callable[[str], bool], own_names: Collection[str]
+        self,
+        service: str,
+        living: Survey,
+        supervisors: Collection[Process],
+        is_mount: Callable[[str], bool],
+        own_names: Collection[str],
     ) -> list[ServiceProcess]:
         """Return the facts about a service's living processes, and about its main processes that have exited.
 
@@ -132,22 +153,33 @@ class KnownProcesses:
         sessions = self._sessions.get(service, {})
         groups = (self.mains(service), self._orphans(service), self.left.of(service), supervisors)
         mains, orphans, left, above_crash = ({process.key for process in group} for group in groups)
-        named = pids_in_pid_files(is_mount) if any(entry.process.key in mains for entry in living.values()) else frozenset()
+        named = (
+            pids_in_pid_files(is_mount) if any(entry.process.key in mains for entry in living.values()) else frozenset()
+        )
         own = pids_in_pid_files(is_mount, own_names) if not named.isdisjoint(living) else frozenset()
         exited = [
-            ServiceProcess(pid=main.pid, session=sessions.get(main.pid, 0), program=main.name, is_main=True, has_exited=True)
+            ServiceProcess(
+                pid=main.pid, session=sessions.get(main.pid, 0), program=main.name, is_main=True, has_exited=True
+            )
             for main in self.mains(service)
             if not main.lives() and main.key not in left
         ]
         return exited + [
             ServiceProcess(
-                pid=pid, parent=entry.stat.parent, session=entry.stat.session, program=entry.process.name,
-                is_main=entry.process.key in mains, is_member=entry.process.key in orphans, was_left=entry.process.key in left,
-                has_pid_file=pid in named, has_own_pid_file=pid in own, has_crashed_child=entry.process.key in above_crash,
+                pid=pid,
+                parent=entry.stat.parent,
+                session=entry.stat.session,
+                program=entry.process.name,
+                is_main=entry.process.key in mains,
+                is_member=entry.process.key in orphans,
+                was_left=entry.process.key in left,
+                has_pid_file=pid in named,
+                has_own_pid_file=pid in own,
+                has_crashed_child=entry.process.key in above_crash,
                 serves_fuse=entry.stat.parent not in living and serves_fuse(pid),
             )
             for pid, entry in living.items()
-        ]  # fmt: skip
+        ]
 
     def _orphans(self, service: str) -> dict[Process, Process]:
         """Return the processes that were seen below a main process that has exited since, each with that main process."""

@@ -70,7 +70,9 @@ class LeftRunning:
         for service, known in list(self._processes.items()):
             if living := survey(self._groups, service, known, with_group=False):
                 self._processes[service] = tuple(entry.process for entry in living.values())
-                roots[service] = tuple(entry.process for _, entry in sorted(living.items()) if entry.stat.parent not in living)
+                roots[service] = tuple(
+                    entry.process for _, entry in sorted(living.items()) if entry.stat.parent not in living
+                )
             else:
                 del self._processes[service]
                 if not self._is_started(service):

@@ -28,7 +28,9 @@ from .records import KeeperRecord, Records
 from .survey import Survey, survey
 from .usage import ServicePlace
 
-BRINGING = frozenset({"start", "promote", "demote", "reload", "reload-agent", "migrate_from"})  # may begin or replace processes
+BRINGING = frozenset(
+    {"start", "promote", "demote", "reload", "reload-agent", "migrate_from"}
+)  # may begin or replace processes
 SETTLED_S = 3.0  # after a start: some agents end before their daemon has forked
 
 
@@ -68,8 +70,6 @@ class Services:
         self._kernel.close()
         self.groups.close()
 
-    # ---- before and after an action --------------------------------------------------------------------------------------
-
     def begun(self, service: str, definition: ServiceDefinition) -> str:
         """Prepare for an action of BRINGING. Return the control group that its agent enters, "" where there can be none."""
         self._known.on_action(service, definition.checksum)
@@ -88,7 +88,9 @@ class Services:
         is_start, started = operation == "start", self._interrupted.pop(service, ())
         new = record.first or topmost(survey(self.groups, service, started, with_group=is_start), killed)
         alive = self._known.living_mains(service)  # at a start: of one that no stop has followed
-        self._known.set_mains(service, tuple(dict.fromkeys((*alive, *new))) if new or is_start else self._known.mains(service))
+        self._known.set_mains(
+            service, tuple(dict.fromkeys((*alive, *new))) if new or is_start else self._known.mains(service)
+        )
         if is_start:
             self._exits.clear_exits(service)
         if is_start and not record.error:
@@ -107,7 +109,9 @@ class Services:
         self._known.replace_exited(service)
         former, alive = self._known.mains(service), self._known.living_mains(service)
         if found := tuple(dict.fromkeys((*alive, *topmost(self.groups.processes(service))))):
-            if service not in self._unconfirmed and {process.key for process in found} == {process.key for process in alive}:
+            if service not in self._unconfirmed and {process.key for process in found} == {
+                process.key for process in alive
+            }:
                 found = former  # a main process may have been replaced from outside, so the others may be only helpers
             self._unconfirmed.discard(service)
             if found != former:
@@ -119,7 +123,9 @@ class Services:
         self._kernel.forget(service)
         self._known.on_stop(service)
 
-    def stopped(self, service: str, definition: ServiceDefinition, limit_s: float, then: Callable[[Remains], None]) -> None:
+    def stopped(
+        self, service: str, definition: ServiceDefinition, limit_s: float, then: Callable[[Remains], None]
+    ) -> None:
         """Kill what is left of a service whose agent says that it is stopped. Call `then` when that is gone, or after `limit_s`."""
 
         def on_cleared(remains: Remains) -> None:
@@ -129,9 +135,14 @@ class Services:
             then(remains)
 
         Clearing(
-            self._loop.call_later, partial(self._known.survey, service), partial(self._describe, service, definition),
-            own_programs=definition.programs, worker_programs=self._known.died_before_stop(service), limit_s=limit_s, then=on_cleared,
-        ).poll()  # fmt: skip
+            self._loop.call_later,
+            partial(self._known.survey, service),
+            partial(self._describe, service, definition),
+            own_programs=definition.programs,
+            worker_programs=self._known.died_before_stop(service),
+            limit_s=limit_s,
+            then=on_cleared,
+        ).poll()
 
     def probed_as_stopped(self, service: str, definition: ServiceDefinition) -> tuple[Process, ...]:
         """Return the processes that contradict a probe which found the service stopped. Nothing is killed: it may be unmanaged.
@@ -153,8 +164,6 @@ class Services:
             with contextlib.suppress(NoGroups):
                 self._units[service] = str(place_of(group))
 
-    # ---- questions -------------------------------------------------------------------------------------------------------
-
     def first(self, service: str) -> tuple[int, ...]:
         """Return the PIDs of a service's main processes that live."""
         return tuple(process.pid for process in self._known.living_mains(service))
@@ -170,7 +179,12 @@ class Services:
             self.mounts[service] = mounts
         if self._exits.guard.is_disabled:
             return False
-        return bool(mounts) or service in self._settling or self._kernel.watches(service) or any(map(self._kernel.has, given))
+        return (
+            bool(mounts)
+            or service in self._settling
+            or self._kernel.watches(service)
+            or any(map(self._kernel.has, given))
+        )
 
     def is_recovering(self, service: str) -> bool:
         return self._exits.is_recovering(service)
@@ -181,12 +195,12 @@ class Services:
     def places(self) -> dict[str, ServicePlace]:
         """Return where the services run of which this node knows processes or a group."""
         places = {
-            name: ServicePlace(group=str(self.groups.of(name) or ""), first=tuple(main.pid for main in self._known.mains(name)))
+            name: ServicePlace(
+                group=str(self.groups.of(name) or ""), first=tuple(main.pid for main in self._known.mains(name))
+            )
             for name in self._known.services()
         }
         return places | {name: ServicePlace(group=group) for name, group in self._units.items()}
-
-    # ---- private ---------------------------------------------------------------------------------------------------------
 
     def _on_settled(self, service: str, mains: tuple[Process, ...]) -> None:
         """Add the processes that were forked since the service's start, if it is still the same start."""
@@ -205,7 +219,9 @@ class Services:
         self._known.note_pid_files(service, self._kernel.has)
 
     def _describe(self, service: str, definition: ServiceDefinition, living: Survey) -> list[ServiceProcess]:
-        return self._known.describe(service, living, self._exits.supervisors_of_crashed(service), self._kernel.has, definition.programs)
+        return self._known.describe(
+            service, living, self._exits.supervisors_of_crashed(service), self._kernel.has, definition.programs
+        )
 
     def _forget(self, service: str) -> None:
         self.mounts.pop(service, None)

@@ -100,7 +100,9 @@ def children(pid: int) -> list[int]:
     with contextlib.suppress(OSError):
         for thread in os.listdir(f"/proc/{pid}/task")[:_THREADS_MAX]:
             with open(f"/proc/{pid}/task/{thread}/children", "rb") as file:
-                found += map(int, file.read(8 * _CHILDREN_MAX).rpartition(b" ")[0].split())  # each has a blank behind it
+                found += map(
+                    int, file.read(8 * _CHILDREN_MAX).rpartition(b" ")[0].split()
+                )  # each has a blank behind it
             if len(found) >= _CHILDREN_MAX:
                 break
     return found[:_CHILDREN_MAX]

@@ -21,7 +21,9 @@ from .processes import Process, ProcessStat, children, program_of, read_stat, re
 PID_DIRECTORY = "/run"
 MACHINE_WIDE = "quorate-fronts"  # the process name of the keeper of all volumes, which the first volume's agent starts
 USER_SWITCHES = frozenset({"su", "runuser"})
-_SKIPPED = frozenset({"udev", "systemd", "log", "containerd", "user"})  # large directories of /run without pid files of services
+_SKIPPED = frozenset(
+    {"udev", "systemd", "log", "containerd", "user"}
+)  # large directories of /run without pid files of services
 _DEPTH_MAX = 3
 _ENTRIES_MAX = 5000
 _DESCRIPTORS_MAX = 64  # a FUSE daemon opens the device early
@@ -37,7 +39,9 @@ class LivingProcess(msgspec.Struct, frozen=True):
 Survey = Mapping[int, LivingProcess]  # by PID
 
 
-def survey(groups: Groups, service: str, known: Iterable[Process], *, with_group: bool = True, adopted: Collection[str] = ()) -> Survey:
+def survey(
+    groups: Groups, service: str, known: Iterable[Process], *, with_group: bool = True, adopted: Collection[str] = ()
+) -> Survey:
     """Return the processes in the service's control group, the known ones that live, and the descendants of both.
 
     A process that has moved to another unit, container or login is managed by somebody else, and is not included. `adopted` are
@@ -56,7 +60,9 @@ def survey(groups: Groups, service: str, known: Iterable[Process], *, with_group
         return inside in f"{place}/" or (_is_login(place) and place != managers)
 
     waiting = deque(sorted(members) if with_group else ())
-    waiting += (process.pid for process in known if process.lives() and (process.pid in members or is_at_home(process.pid)))
+    waiting += (
+        process.pid for process in known if process.lives() and (process.pid in members or is_at_home(process.pid))
+    )
     living: dict[int, LivingProcess] = {}
     while waiting and len(living) < PROCESSES_MAX:
         pid = waiting.popleft()

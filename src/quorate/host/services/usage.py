@@ -58,13 +58,14 @@ def usage_of(place: ServicePlace) -> Usage | None:
 
 def room(meminfo: Path = Path("/proc/meminfo")) -> tuple[int, int]:
     """MiB of the machine, and how many of them are needed by all that runs. Huge pages that nobody uses are free: services may use them."""
-    found = {name: int(rest.split()[0]) for name, _, rest in (line.partition(":") for line in kernel.read_lines(meminfo)) if rest}
+    found = {
+        name: int(rest.split()[0])
+        for name, _, rest in (line.partition(":") for line in kernel.read_lines(meminfo))
+        if rest
+    }
     pages = max(0, found.get("HugePages_Free", 0) - found.get("HugePages_Rsvd", 0)) * found.get("Hugepagesize", 0)
     total = found["MemTotal"]
     return total // 1024, max(0, total - found.get("MemAvailable", found.get("MemFree", 0)) - pages) // 1024
-
-
-# ---- which processes -------------------------------------------------------------------------------------------------------
 
 
 def _groups(top: str) -> Iterator[str]:
@@ -93,9 +94,6 @@ def _below(first: tuple[int, ...]) -> Iterator[int]:
         waiting += children(pid)
 
 
-# ---- what they need --------------------------------------------------------------------------------------------------------
-
-
 def _counted(group: str) -> int | None:
     """The memory of a group as the kernel counts it, where the memory controller is on for this group, as it is for systemd's units."""
     found = dict(line.split() for line in _read(f"{group}/memory.stat").splitlines())
@@ -107,7 +105,12 @@ def _counted(group: str) -> int | None:
 
 def _huge(pids: set[int]) -> int:
     """Huge pages, which the kernel counts for no group. Processes that have some mostly share them."""
-    found = (int(text) for pid in pids for name, text in _FIELD.findall(_read(f"/proc/{pid}/status")) if name == b"HugetlbPages")
+    found = (
+        int(text)
+        for pid in pids
+        for name, text in _FIELD.findall(_read(f"/proc/{pid}/status"))
+        if name == b"HugetlbPages"
+    )
     return max(found, default=0) * 1024
 
 

@@ -67,7 +67,9 @@ class KernelWatch:
         """What the machine does not offer is not heard."""
         self._loop.add_reader(self._poll.fileno(), self._hear)
         with contextlib.suppress(OSError):
-            self._socket = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.NETLINK_ROUTE)
+            self._socket = socket.socket(
+                socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.NETLINK_ROUTE
+            )
             self._socket.bind((0, _GROUPS))
             self._add(self._socket.fileno(), select.EPOLLIN, self._hear_addresses)
         with contextlib.suppress(OSError):
@@ -91,7 +93,10 @@ class KernelWatch:
                 self._of.setdefault(service, []).append(descriptor)
         watched = len(self._of.get(service, ()))
         if group is not None and watched:
-            with contextlib.suppress(OSError), _kept(os.open(group / "cgroup.events", os.O_RDONLY | os.O_CLOEXEC)) as descriptor:
+            with (
+                contextlib.suppress(OSError),
+                _kept(os.open(group / "cgroup.events", os.O_RDONLY | os.O_CLOEXEC)) as descriptor,
+            ):
                 os.read(descriptor, 4096)  # what was before is no event
                 self._add(descriptor, select.EPOLLPRI, partial(self._hear_group, service, descriptor))
                 self._of[service].append(descriptor)
@@ -125,8 +130,6 @@ class KernelWatch:
         if self._socket is not None:
             self._socket.close()
         self._poll.close()
-
-    # ---- events ----------------------------------------------------------------------------------------------------------
 
     def _hear(self) -> None:
         for descriptor, _ in self._poll.poll(0, 256):

@@ -46,7 +46,11 @@ class WaitSampler:
 
     def __init__(self, first: int, group: str, service: list[int], *, is_kept: bool) -> None:
         if is_kept:
-            first = min(tasks.children(first), key=lambda pid: int((tasks.stat(pid) or ["0"] * 20)[19]) or 1 << 62, default=first)
+            first = min(
+                tasks.children(first),
+                key=lambda pid: int((tasks.stat(pid) or ["0"] * 20)[19]) or 1 << 62,
+                default=first,
+            )
         self._first, self._group, self._service = first, group, service
         self._seen: dict[int, SeenProcess] = {}
         self._operation: set[int] = set()
@@ -55,11 +59,13 @@ class WaitSampler:
         self._mounts: dict[int, list[places.Mount]] = {}
         self._count = 0
 
-    # ---- moments ---------------------------------------------------------------------------------------------------------
-
     def take(self) -> None:
         operation = tasks.tree([self._first], OPERATION_MAX)
-        in_group = [int(each) for each in tasks.text(f"{self._group}/cgroup.procs").split()[:SERVICE_MAX]] if self._group else []
+        in_group = (
+            [int(each) for each in tasks.text(f"{self._group}/cgroup.procs").split()[:SERVICE_MAX]]
+            if self._group
+            else []
+        )
         service = [pid for pid in tasks.tree([*self._service, *in_group], SERVICE_MAX) if pid not in operation]
         self._operation.update(operation)
         self._own.update(service)
@@ -76,7 +82,9 @@ class WaitSampler:
         seen = self._seen.get(pid)
         if seen is None:
             is_other = pid in self._linked and pid not in self._own and pid not in self._operation
-            seen = self._seen[pid] = SeenProcess(pid, int((tasks.stat(pid) or ["", "0"])[1]), 0 if is_other else self._count)
+            seen = self._seen[pid] = SeenProcess(
+                pid, int((tasks.stat(pid) or ["", "0"])[1]), 0 if is_other else self._count
+            )
             seen.reaped[0] = reaped
         is_same = bool(seen.moments) and seen.moments[-1].wait == moment.wait
         seen.reaped[1] = reaped
@@ -85,7 +93,9 @@ class WaitSampler:
         if moment.state == "D":
             file, mount = places.waited_for(pid, moment)
             seen.files.append((file, places.place(file, mount, self._mounts_of(pid)) if file.startswith("/") else None))
-        elif (is_same or moment.call in _SLEEPS) and (seen.wait != moment.wait or self._count == MOMENTS - 1 and "sockets" in seen.told):
+        elif (is_same or moment.call in _SLEEPS) and (
+            seen.wait != moment.wait or self._count == MOMENTS - 1 and "sockets" in seen.told
+        ):
             seen.wait, seen.told = moment.wait, self._details(pid, moment)
         return True
 
@@ -93,8 +103,6 @@ class WaitSampler:
         if pid not in self._mounts:
             self._mounts[pid] = places.mounts(pid)
         return self._mounts[pid]
-
-    # ---- what a wait is about --------------------------------------------------------------------------------------------
 
     def _details(self, pid: int, moment: tasks.ThreadSample) -> dict[str, Any]:
         """What a thread waits for, if it sleeps until something happens."""
@@ -104,15 +112,23 @@ class WaitSampler:
         if moment.call in _SLEEPS:
             told["sleeps_s"] = _length(pid, moment)
         elif places.is_lock(moment):
-            told |= {"is_lock": True, "holders": [[each, tasks.name(each)] for each in places.lock_holders(pid, moment)]}
+            told |= {
+                "is_lock": True,
+                "holders": [[each, tasks.name(each)] for each in places.lock_holders(pid, moment)],
+            }
         elif moment.call in ("wait4", "waitid"):
             wanted = moment.arguments[0 if moment.call == "wait4" else 1] % (1 << 32)
-            told["ends"] = [wanted] if 0 < wanted < 1 << 31 and (moment.call == "wait4" or moment.arguments[0] == 1) else []
+            told["ends"] = (
+                [wanted] if 0 < wanted < 1 << 31 and (moment.call == "wait4" or moment.arguments[0] == 1) else []
+            )
         elif pid not in self._own or moment.call not in POLLS:  # what a service polls are its clients
             told |= self._descriptors(pid, moment)
         if moment.call not in POLLS and "sockets" not in told and "ends" not in told:
             file, mount = places.waited_for(pid, moment)
-            told |= {"file": file, "place": places.place(file, mount, self._mounts_of(pid)) if file.startswith("/") else None}
+            told |= {
+                "file": file,
+                "place": places.place(file, mount, self._mounts_of(pid)) if file.startswith("/") else None,
+            }
         return told
 
     def _descriptors(self, pid: int, moment: tasks.ThreadSample) -> dict[str, Any]:
@@ -137,7 +153,11 @@ class WaitSampler:
         writes = _is_writable(pid, number)
         found = []
         for other in sockets.owners([int(target[6:-1])], [each for each in self._known() if each != pid], "pipe"):
-            ends = [int(each) for each in os.listdir(f"/proc/{other}/fd") if tasks.link(f"/proc/{other}/fd/{each}") == target]
+            ends = [
+                int(each)
+                for each in os.listdir(f"/proc/{other}/fd")
+                if tasks.link(f"/proc/{other}/fd/{each}") == target
+            ]
             if any(_is_writable(other, each) != writes for each in ends):
                 found.append(other)
         return self._link(found)
@@ -145,8 +165,12 @@ class WaitSampler:
     def _servers(self, pid: int, inodes: list[int], listener: int) -> list[int]:
         """The processes at the other end of these sockets. `listener`: of a socket in the file system, who began to listen; maybe its child
         answers."""
-        near = [each for each in dict.fromkeys((*self._known(), *tasks.tree([listener] if listener else []))) if each != pid]
-        found = sockets.owners(inodes, near) or ([listener] if listener and listener != pid and tasks.stat(listener) else [])
+        near = [
+            each for each in dict.fromkeys((*self._known(), *tasks.tree([listener] if listener else []))) if each != pid
+        ]
+        found = sockets.owners(inodes, near) or (
+            [listener] if listener and listener != pid and tasks.stat(listener) else []
+        )
         if not found and inodes:
             found = sockets.owners(inodes, places.all_processes(most=2000))
         return self._link(found)
@@ -160,8 +184,6 @@ class WaitSampler:
 
     def _known(self) -> list[int]:
         return list(dict.fromkeys((*self._seen, *self._own)))
-
-    # ---- the facts -------------------------------------------------------------------------------------------------------
 
     def facts(self, window_ms: int, before: dict[str, tuple[str, int]]) -> dict[str, Any]:
         after = places.completed()
@@ -186,12 +208,17 @@ class WaitSampler:
         first, last = seen.moments[0], seen.moments[-1]
         calls = {each.call for each in seen.moments}
         told: dict[str, Any] = {"pid": seen.pid, "parent": seen.parent, "name": seen.name, "states": seen.states}
-        is_operation = not self._operation.isdisjoint((seen.pid, seen.parent))  # one that began since is in the service's group, too
+        is_operation = not self._operation.isdisjoint(
+            (seen.pid, seen.parent)
+        )  # one that began since is in the service's group, too
         told["part"] = "operation" if is_operation else "service" if seen.pid in self._own else "other"
         told["call"] = calls.pop() if len(calls) == 1 else ""
         told["ran_ms"] = _since(seen, first.ran, last.ran) + seen.reaped[1] - seen.reaped[0]
         told["waited_ms"] = _since(seen, first.waited, last.waited)
-        told["threads"], told["active_threads"] = last.threads, min(moment.active_threads for moment in seen.moments[-2:])
+        told["threads"], told["active_threads"] = (
+            last.threads,
+            min(moment.active_threads for moment in seen.moments[-2:]),
+        )
         if last.wait == seen.wait:
             told |= seen.told
         if seen.files and "D" in seen.states:
@@ -233,7 +260,9 @@ def _is_frozen(pid: int) -> bool:
         _, controllers, path = line.split(":", 2)
         if not controllers and "frozen 1" in tasks.text(f"{_unified()}{path}/cgroup.events"):
             return True
-        if controllers == "freezer" and tasks.text(f"/sys/fs/cgroup/freezer{path}/freezer.state").startswith(("FROZEN", "FREEZING")):
+        if controllers == "freezer" and tasks.text(f"/sys/fs/cgroup/freezer{path}/freezer.state").startswith(
+            ("FROZEN", "FREEZING")
+        ):
             return True
     return False
 

@@ -115,7 +115,9 @@ def place(path: str, mount: str, known: list[Mount]) -> dict[str, Any] | None:
     found = next((each for each in known if each.number == mount), None) if mount else mount_of(path, known)
     if found is None:
         return None
-    own = tasks.text(f"/sys/class/block/{os.path.basename(path)}/dev").strip() if found.type == "devtmpfs" else ""  # a disk without files
+    own = (
+        tasks.text(f"/sys/class/block/{os.path.basename(path)}/dev").strip() if found.type == "devtmpfs" else ""
+    )  # a disk without files
     return {"point": found.point, "type": found.type, "source": found.source, "device": own or _disk_of(found)}
 
 
@@ -132,11 +134,14 @@ def _disk_of(mount: Mount) -> str:
         mapped = [each for each in os.listdir("/sys/class/block") if each.startswith("dm-")]
     except OSError:
         return ""
-    return next((tasks.text(f"/sys/class/block/{each}/dev").strip() for each in mapped
-                 if tasks.text(f"/sys/class/block/{each}/dm/name").strip() == name), "")  # fmt: skip
-
-
-# ---- devices -----------------------------------------------------------------------------------------------------------------
+    return next(
+        (
+            tasks.text(f"/sys/class/block/{each}/dev").strip()
+            for each in mapped
+            if tasks.text(f"/sys/class/block/{each}/dm/name").strip() == name
+        ),
+        "",
+    )
 
 
 def completed() -> dict[str, tuple[str, int]]:
@@ -182,7 +187,9 @@ def full(pids: list[int]) -> list[str]:
     return found[:FULL_MAX]
 
 
-_WITHOUT_ROOM = frozenset("proc sysfs cgroup cgroup2 devpts mqueue squashfs iso9660 erofs bpf tracefs debugfs securityfs pstore".split())
+_WITHOUT_ROOM = frozenset(
+    "proc sysfs cgroup cgroup2 devpts mqueue squashfs iso9660 erofs bpf tracefs debugfs securityfs pstore".split()
+)
 
 
 def _is_full(point: str) -> bool:
@@ -193,7 +200,6 @@ def _is_full(point: str) -> bool:
     return found.f_blocks > 0 and found.f_bavail == 0 or found.f_files > 0 and found.f_favail == 0
 
 
-# ---- locks -----------------------------------------------------------------------------------------------------------
 # Who holds the lock on a file for which a process waits.
 # `/proc/locks` names who took a `flock`, which may have ended since, while a program that it has started holds it on. So the open files
 # of the others are asked, as far as there is time.
@@ -212,7 +218,14 @@ def lock_holders(pid: int, moment: tasks.ThreadSample) -> list[int]:
     """The process itself does not count, even if it has the file locked in another way."""
     number = moment.arguments[0] % (1 << 32)
     path, kind = tasks.link(f"/proc/{pid}/fd/{number}"), "FLOCK" if moment.call == "flock" else "POSIX"
-    inode = next((line.split()[1] for line in tasks.text(f"/proc/{pid}/fdinfo/{number}").splitlines() if line.startswith("ino:")), "")
+    inode = next(
+        (
+            line.split()[1]
+            for line in tasks.text(f"/proc/{pid}/fdinfo/{number}").splitlines()
+            if line.startswith("ino:")
+        ),
+        "",
+    )
     if not path or not inode:
         return []
     named = [each for each in _named(inode) if each != pid]
@@ -228,7 +241,11 @@ def lock_holders(pid: int, moment: tasks.ThreadSample) -> list[int]:
 
 def _named(inode: str) -> list[int]:
     lines = [line.split() for line in tasks.text("/proc/locks", 1024 * 1024).splitlines()]
-    return [int(each[4]) for each in lines if len(each) > 5 and each[1] != "->" and each[5].endswith(f":{inode}") and int(each[4]) > 0]
+    return [
+        int(each[4])
+        for each in lines
+        if len(each) > 5 and each[1] != "->" and each[5].endswith(f":{inode}") and int(each[4]) > 0
+    ]
 
 
 def all_processes(most: int = 200_000) -> list[int]:

@@ -32,11 +32,16 @@ def waited_for(pid: int, moment: tasks.ThreadSample) -> list[int]:
     call, arguments = moment.call, moment.arguments
     if call in ("poll", "ppoll"):
         pairs = tasks.numbers(pid, arguments[0], min(arguments[1], WAITED_MAX) * 2, 4)
-        return [number for number, events in zip(pairs[::2], pairs[1::2], strict=False) if number >= 0 and events % 65536]
+        return [
+            number for number, events in zip(pairs[::2], pairs[1::2], strict=False) if number >= 0 and events % 65536
+        ]
     if call in ("select", "pselect6"):
         sets = [tasks.memory(pid, at, (min(arguments[0], 1024) + 63) // 64 * 8) for at in arguments[1:3]]
-        return [number for number in range(min(arguments[0], 1024))
-                if any(len(each) > number // 8 and each[number // 8] >> number % 8 & 1 for each in sets)][:WAITED_MAX]  # fmt: skip
+        return [
+            number
+            for number in range(min(arguments[0], 1024))
+            if any(len(each) > number // 8 and each[number // 8] >> number % 8 & 1 for each in sets)
+        ][:WAITED_MAX]
     if call in POLLS:
         lines = tasks.text(f"/proc/{pid}/fdinfo/{arguments[0] % _INT}").splitlines()
         return [int(line.split()[1]) for line in lines if line.startswith("tfd:")][:WAITED_MAX]
@@ -73,9 +78,6 @@ def _dup(pid: int, number: int) -> socket.socket | None:
     except OSError:
         os.close(descriptor)
         return None
-
-
-# ---- network -----------------------------------------------------------------------------------------------------------------
 
 
 def _network(found: socket.socket, inode: int, pid: int) -> dict[str, Any]:
@@ -134,10 +136,11 @@ def _servers(pid: int, own: str, peer: str) -> list[int]:
     if any(ends):
         return ends
     port = peer.rpartition(":")[2]
-    return [inode for local, _, state, inode in rows if state == _LISTEN and local.rpartition(":")[2] == port] if ends else []
-
-
-# ---- on this machine ---------------------------------------------------------------------------------------------------------
+    return (
+        [inode for local, _, state, inode in rows if state == _LISTEN and local.rpartition(":")[2] == port]
+        if ends
+        else []
+    )
 
 
 def _unix(found: socket.socket, inode: int, pid: int, moment: tasks.ThreadSample) -> dict[str, Any]:
@@ -159,7 +162,11 @@ def _unix(found: socket.socket, inode: int, pid: int, moment: tasks.ThreadSample
 
 
 def _written_path(pid: int, moment: tasks.ThreadSample) -> str:
-    at, size = (moment.arguments[1], moment.arguments[2]) if moment.call == "connect" else (moment.arguments[4], moment.arguments[5])
+    at, size = (
+        (moment.arguments[1], moment.arguments[2])
+        if moment.call == "connect"
+        else (moment.arguments[4], moment.arguments[5])
+    )
     return tasks.memory(pid, at, min(size, 110))[2:].rstrip(b"\0").replace(b"\0", b"@").decode(errors="replace")
 
 
@@ -198,9 +205,6 @@ def owners(inodes: list[int], asked: list[int], kind: str = "socket") -> list[in
     return found
 
 
-# ---- clients -----------------------------------------------------------------------------------------------------------------
-
-
 class _Connection(NamedTuple):
     """A TCP connection. `own`, `peer`: address and port, as the kernel packs them. `sent_ms`: ago; -1 where no data was sent, or none had
     come before."""
@@ -222,7 +226,9 @@ def answered_ms(pids: list[int], operation: list[int]) -> int:
     ports = {each.port for each in _connections(1 << _LISTEN) if each.inode in own}
     found = _connections(1 << _ESTABLISHED)
     asked = {(each.peer, each.own) for each in found if each.inode in asking}
-    clients = [each for each in found if each.port in ports and each.inode in own and (each.own, each.peer) not in asked]
+    clients = [
+        each for each in found if each.port in ports and each.inode in own and (each.own, each.peer) not in asked
+    ]
     return min((each.sent_ms for each in clients if each.sent_ms >= 0), default=-1)
 
 
@@ -231,7 +237,9 @@ def _sockets(pids: list[int]) -> set[int]:
     own = set()
     for pid in pids:
         try:
-            own |= {tasks.link(f"/proc/{pid}/fd/{number}") for number in os.listdir(f"/proc/{pid}/fd")[:DESCRIPTORS_MAX]}
+            own |= {
+                tasks.link(f"/proc/{pid}/fd/{number}") for number in os.listdir(f"/proc/{pid}/fd")[:DESCRIPTORS_MAX]
+            }
         except OSError:
             continue
     return {int(each[8:-1]) for each in own if each.startswith("socket:[")}
@@ -246,7 +254,9 @@ def _connections(states: int) -> list[_Connection]:
     """The TCP connections in these states. Source: `struct inet_diag_msg`, `struct tcp_info`."""
     found: list[_Connection] = []
     for family in (socket.AF_INET, socket.AF_INET6):
-        request = struct.pack("=BBBBI", family, socket.IPPROTO_TCP, 1 << 1, 0, states) + bytes(48)  # with INET_DIAG_INFO
+        request = struct.pack("=BBBBI", family, socket.IPPROTO_TCP, 1 << 1, 0, states) + bytes(
+            48
+        )  # with INET_DIAG_INFO
         try:
             with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _SOCK_DIAG) as netlink:
                 netlink.settimeout(tasks.PATIENCE_S)
@@ -269,8 +279,10 @@ def _add(found: list[_Connection], answer: bytes) -> bool:
         if kind != 20:  # the end, or an error
             return False
         size_of_address = 4 if answer[at + 16] == socket.AF_INET else 16
-        own, peer = [answer[start : start + size_of_address].removeprefix(_IPV4_IN_IPV6) + answer[port : port + 2]
-                     for start, port in ((at + 24, at + 20), (at + 40, at + 22))]  # fmt: skip
+        own, peer = [
+            answer[start : start + size_of_address].removeprefix(_IPV4_IN_IPV6) + answer[port : port + 2]
+            for start, port in ((at + 24, at + 20), (at + 40, at + 22))
+        ]
         inode = struct.unpack_from("=I", answer, at + 16 + 68)[0]
         sent = -1
         place = at + 16 + 72

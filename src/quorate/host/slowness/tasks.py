@@ -12,7 +12,6 @@ import time
 from collections.abc import Callable
 from typing import NamedTuple, TypeVar
 
-# ---- system calls ----------------------------------------------------------------------------------------------------
 # System calls in which a process can wait, by name: their numbers, and which argument says for what.
 # Source: `asm/unistd_64.h` and `asm-generic/unistd.h` of Linux 6.1. On other machines no call is known, so no sentence is made of one.
 
@@ -64,9 +63,6 @@ DESCRIPTOR = frozenset(
     "accept4 fcntl flock fsync fdatasync ftruncate getdents getdents64 fstatfs syncfs fallocate copy_file_range splice".split()
 )
 POLLS = frozenset("poll ppoll select pselect6 epoll_wait epoll_pwait epoll_pwait2".split())
-
-
-# ---- tasks -----------------------------------------------------------------------------------------------------------
 
 
 PATIENCE_S = 0.2
@@ -173,9 +169,13 @@ def _of_task(pid: int, task: int, state: str) -> ThreadSample:
     call = text(f"{place}/syscall").split()
     times = text(f"{place}/schedstat").split()
     ran, waited = (int(times[0]), int(times[1])) if len(times) > 1 else (0, 0)
-    if len(call) < 7 or call[0].startswith("-"):  # "running", or it waits outside of a call: for a page of memory, or because it is stopped
+    if len(call) < 7 or call[0].startswith(
+        "-"
+    ):  # "running", or it waits outside of a call: for a page of memory, or because it is stopped
         return ThreadSample(task, state, "", (), ran, waited)
-    return ThreadSample(task, state, _CALL_NAMES.get(int(call[0]), "?"), tuple(int(each, 16) for each in call[1:7]), ran, waited)
+    return ThreadSample(
+        task, state, _CALL_NAMES.get(int(call[0]), "?"), tuple(int(each, 16) for each in call[1:7]), ran, waited
+    )
 
 
 def stack(pid: int, task: int) -> list[str]:
@@ -200,9 +200,6 @@ def tree(first: list[int], most: int = CHILDREN_MAX) -> list[int]:
     for pid in found:
         found += [each for each in children(pid) if each not in found][: most - len(found)]
     return found
-
-
-# ---- what stands in its memory ---------------------------------------------------------------------------------------------
 
 
 def memory(pid: int, at: int, size: int) -> bytes:
@@ -235,4 +232,7 @@ def path_at(pid: int, at: int) -> str:
 def numbers(pid: int, at: int, count: int, size: int) -> list[int]:
     """Read an array of signed numbers from a process's memory."""
     found = memory(pid, at, count * size)
-    return [int.from_bytes(found[start : start + size], sys.byteorder, signed=True) for start in range(0, len(found) - size + 1, size)]
+    return [
+        int.from_bytes(found[start : start + size], sys.byteorder, signed=True)
+        for start in range(0, len(found) - size + 1, size)
+    ]

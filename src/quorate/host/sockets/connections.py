@@ -45,7 +45,9 @@ def connections(ports: Collection[int]) -> list[TcpConnection]:
     with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, NETLINK_SOCK_DIAG) as diagnosis:
         diagnosis.settimeout(2)
         for number, family in enumerate((socket.AF_INET, socket.AF_INET6), 1):
-            body = _REQUEST.pack(family, socket.IPPROTO_TCP, 1 << (INET_DIAG_INFO - 1), 0, 1 << TCP_ESTABLISHED, bytes(48))
+            body = _REQUEST.pack(
+                family, socket.IPPROTO_TCP, 1 << (INET_DIAG_INFO - 1), 0, 1 << TCP_ESTABLISHED, bytes(48)
+            )
             header = _HEADER.pack(_HEADER.size + len(body), SOCK_DIAG_BY_FAMILY, NLM_F_REQUEST | NLM_F_DUMP, number, 0)
             diagnosis.send(header + body)
             found += [each for each in _answers(diagnosis) if each.port in ports]

@@ -54,7 +54,6 @@ def groups_of(connection: socket.socket) -> tuple[int, ...]:
     return ()
 
 
-# ---- a group that is made late ---------------------------------------------------------------------------------------
 # Notices the group haclient on a machine where it is made only after a process listens for its members. That needs no restart.
 
 

@@ -74,9 +74,12 @@ class Room(Generic[_Holder]):
     SMALL = 64 * 1024
 
     def __init__(
-        self, trusted: int, others: int, amount: Callable[[_Holder], int] = lambda each: each.held,
+        self,
+        trusted: int,
+        others: int,
+        amount: Callable[[_Holder], int] = lambda each: each.held,
         first: Callable[[_Holder], int] = lambda each: each.reader.held,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._trusted, self._others = trusted, others
         self._amount, self._first = amount, first
 

@@ -49,7 +49,9 @@ class Child(msgspec.Struct):
     waits_for: str = ""  # it is ready, and opens nothing before `GO`: what it is to become
     node: str = ""  # as which it takes part, if others know it by that
     modules: tuple[str, ...] = ()  # that the supervisor loads before it forks this one (`preloading`)
-    listens: dict[str, tuple[str, int]] = msgspec.field(default_factory=dict)  # where, by the name of what it serves there
+    listens: dict[str, tuple[str, int]] = msgspec.field(
+        default_factory=dict
+    )  # where, by the name of what it serves there
     held: object = None  # the settings that it holds: by others it has to be started again
 
 
@@ -64,20 +66,34 @@ def send(process: int, number: signal.Signals) -> None:
 def children_of(chosen: settings.Settings, config: Path) -> list[Child]:
     """The engine is a program of its own (as Corosync is, if it is ours to run), the others are forks."""
     disks = [arbiter.name for arbiter in chosen.arbiters if arbiter.kind == "disk"]
-    to_come = [each for each in coming.noted(places.places(chosen).run) if not any(each.is_as(other) for other in chosen.arbiters)]
+    to_come = [
+        each
+        for each in coming.noted(places.places(chosen).run)
+        if not any(each.is_as(other) for other in chosen.arbiters)
+    ]
     all_of_it = msgspec.structs.replace(chosen, source="")
     without_console = msgspec.structs.replace(all_of_it, console=ConsoleTable())
     late = preloading.CONSOLE if chosen.console.is_on else ()
     table = chosen.store
     kept, has_store = (table.nodes, table.listen is not None, chosen.node), chosen.node in table.nodes
     etcd = {ETCD: table.listen} if has_store and table.listen else {}
-    shown = {name: at for name, at in ((PAGES, chosen.console.listen), (METRICS, chosen.console.metrics)) if at is not None}
+    shown = {
+        name: at for name, at in ((PAGES, chosen.console.listen), (METRICS, chosen.console.metrics)) if at is not None
+    }
     answered = {ANSWERS: chosen.alerts.listen} if chosen.alerts.listen else {}
     self_fences = has_feeder(chosen.watchdog.timeout_ms if chosen.watchdog.device else 0, chosen.arbiters)
     return [
         *(Child(name, program) for name, program in engine_switch.programs(chosen.engine, config)),
-        *(Child(f"disk-{name}", _program("quorate.host.disk.service", config, "--arbiter", name), held=without_console) for name in disks),
-        *(Child(f"disk-{each.name}", _program("quorate.host.disk.service", config, "--arbiter", each.name), held=each) for each in to_come),
+        *(
+            Child(
+                f"disk-{name}", _program("quorate.host.disk.service", config, "--arbiter", name), held=without_console
+            )
+            for name in disks
+        ),
+        *(
+            Child(f"disk-{each.name}", _program("quorate.host.disk.service", config, "--arbiter", each.name), held=each)
+            for each in to_come
+        ),
         *([Child("watchdog", _program("quorate.host.watchdog.feeder", config))] if self_fences else []),
         Child("scheduler", lambda: _call("quorate.host.scheduler.worker", chosen)),
         Child("manager", lambda: _call("quorate.host.manager.daemon", chosen), node=chosen.node),
@@ -85,8 +101,32 @@ def children_of(chosen: settings.Settings, config: Path) -> list[Child]:
         *([Child("answers", lambda sockets: _take_answers(chosen, sockets), listens=answered)] if answered else []),
         Child("courier", lambda: _carry(chosen, config), held=all_of_it, modules=late),
         *([Child("store", lambda: _store(chosen, config), held=kept, modules=preloading.STORE)] if has_store else []),
-        *([Child("etcd", partial(_speak_etcd, chosen), held=(table, chosen.node), modules=preloading.ETCD, listens=etcd)] if etcd else []),
-        *([Child("console", lambda sockets: _show(chosen, config, sockets), held=all_of_it, modules=late, listens=shown)] if shown else []),
+        *(
+            [
+                Child(
+                    "etcd",
+                    partial(_speak_etcd, chosen),
+                    held=(table, chosen.node),
+                    modules=preloading.ETCD,
+                    listens=etcd,
+                )
+            ]
+            if etcd
+            else []
+        ),
+        *(
+            [
+                Child(
+                    "console",
+                    lambda sockets: _show(chosen, config, sockets),
+                    held=all_of_it,
+                    modules=late,
+                    listens=shown,
+                )
+            ]
+            if shown
+            else []
+        ),
     ]
 
 
@@ -125,7 +165,11 @@ class Renewal:
     def heartbeats(self) -> Collection[tuple[str, int]]:
         """Addresses and ports of this node on which its engine receives them."""
         links = [link for link in self._chosen.my_links if not isinstance(link, settings.SerialLink)]
-        return {(link.addresses[self._chosen.node], link.port) for link in links} if self._switch.engine == "heartbeat" else ()
+        return (
+            {(link.addresses[self._chosen.node], link.port) for link in links}
+            if self._switch.engine == "heartbeat"
+            else ()
+        )
 
     def _own(self) -> list[Child] | None:
         """The children after somebody has changed the tables `console` or `store` of quorate.toml, which count at once. None: they are

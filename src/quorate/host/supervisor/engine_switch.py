@@ -80,7 +80,11 @@ class EngineSwitch:
         self.next_engine = "" if self.engine == self._agreed else self._agreed
         if not self.next_engine or now - max(self._began, wanted.at) < UNAGREED_NS:
             return False
-        self._log.write("error", "settings", {"advice": f"the cluster has not agreed on {self.engine}; {self._agreed} is started again"})
+        self._log.write(
+            "error",
+            "settings",
+            {"advice": f"the cluster has not agreed on {self.engine}; {self._agreed} is started again"},
+        )
         self._began = now  # where it cannot be written, once more
         return self._take_back(self._agreed, now) and self.is_due(now)
 
@@ -114,7 +118,9 @@ class EngineSwitch:
         self.engine = self._wanted.engine
         try:
             if self.engine == "corosync":
-                corosync_process.check(msgspec.structs.replace(kept_settings.node_settings(self._config), engine=self.engine))
+                corosync_process.check(
+                    msgspec.structs.replace(kept_settings.node_settings(self._config), engine=self.engine)
+                )
             return programs(self.engine, self._config)
         except (places.PlaceError, settings.SettingsError) as error:
             self._log.write("error", "settings", {"advice": f"{self.engine} cannot be started: {error}"})

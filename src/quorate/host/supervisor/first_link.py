@@ -26,7 +26,9 @@ _RETRY_SECONDS = 0.5
 _SIGNALS = frozenset({signal.SIGTERM, signal.SIGINT, signal.SIGHUP})
 
 
-def wait_for_first_link(chosen: settings.Settings, config: Path, log: Log, notifier: Notifier) -> settings.Settings | None:
+def wait_for_first_link(
+    chosen: settings.Settings, config: Path, log: Log, notifier: Notifier
+) -> settings.Settings | None:
     """Return the settings to start with as soon as a link can be opened, or None if the node is told to stop before.
 
     The file is read again when it changes, so that a wrong address can be corrected meanwhile. Raises LinkError if the addresses stay
@@ -78,7 +80,9 @@ def _has_agreed_link(chosen: settings.Settings, state: Path) -> bool:
     name = None if agreed is None else agreed.name_of(chosen.node_id)
     if agreed is None or name is None:
         return False
-    return not {_end_of(link, name) for link in agreed.links}.isdisjoint(_end_of(link, chosen.node) for link in chosen.my_links)
+    return not {_end_of(link, name) for link in agreed.links}.isdisjoint(
+        _end_of(link, chosen.node) for link in chosen.my_links
+    )
 
 
 def _end_of(link: settings.Link, node: str) -> str | None:

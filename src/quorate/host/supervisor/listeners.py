@@ -80,7 +80,9 @@ class Listeners:
         self.guard(())
 
     def handed(self) -> tuple[Handed, ...]:
-        return tuple(Handed(name=name, address=address, number=each.fileno()) for name, (address, each) in self._bound.items())
+        return tuple(
+            Handed(name=name, address=address, number=each.fileno()) for name, (address, each) in self._bound.items()
+        )
 
     def _bind(self, name: str, address: Address) -> bool:
         listening = None

@@ -144,7 +144,9 @@ def _supervise(chosen: settings.Settings, config: Path, lock: int, log: Log) -> 
     return EXIT_LEFT if started_with is None else supervisor_of(started_with, config, lock, log).run()
 
 
-def supervisor_of(chosen: settings.Settings, config: Path, lock: int, log: Log, former: Handover | None = None) -> Supervisor:
+def supervisor_of(
+    chosen: settings.Settings, config: Path, lock: int, log: Log, former: Handover | None = None
+) -> Supervisor:
     """Build the supervisor of a node. `lock`: the descriptor that holds the run directory. `former`: what the supervisor before this one
     has handed over."""
     switch = engine_switch.EngineSwitch(chosen, config, log)
@@ -155,6 +157,14 @@ def supervisor_of(chosen: settings.Settings, config: Path, lock: int, log: Log, 
     succession = Succession(run, config, lock, notifier.given, log, listeners, former)
     children = children_of(chosen, config)
     return Supervisor(
-        chosen, log, children, preloading.shared_by(chosen), renewed=renewal, switch=switch, notifier=notifier, succession=succession,
-        listeners=listeners, heartbeats=renewal.heartbeats,
+        chosen,
+        log,
+        children,
+        preloading.shared_by(chosen),
+        renewed=renewal,
+        switch=switch,
+        notifier=notifier,
+        succession=succession,
+        listeners=listeners,
+        heartbeats=renewal.heartbeats,
     )

@@ -25,7 +25,6 @@ from .children import Child, send
 from .handover import HELD, Handover, hand_over, kept
 from .listeners import Listeners
 
-# ---- the replacement of the other processes --------------------------------------------------------------------------
 # Starts new processes after a reload, in the place of those that the former supervisor has left, one after the other.
 # First the engine, then the manager with its scheduler, each time waiting until the node is in its view again; then what watches over the
 # node, then what only serves commands. A program is ready before the former one ends. What does not get ready is told, and the former one
@@ -58,7 +57,9 @@ class Replacement:
         self.is_over = self.is_between = False
         self._children, self._start, self._stamp = children, start, stamp
         self._former = {  # Corosync is no program of this package
-            name: child.process for name, child in children.items() if child.process and not child.is_over and name != "corosync"
+            name: child.process
+            for name, child in children.items()
+            if child.process and not child.is_over and name != "corosync"
         }
         self._now = 0
         self._steps = self._all()
@@ -76,7 +77,9 @@ class Replacement:
             if name == "engine":
                 yield from self._engine()
             elif name in ("manager", "watchdog") and self._lacks_renewals():
-                self.problems.append(f"the former {name} process goes on, because the new one needs the new engine's renewals")
+                self.problems.append(
+                    f"the former {name} process goes on, because the new one needs the new engine's renewals"
+                )
             elif name == "manager":
                 yield from self._manager()
             elif name == "watchdog":
@@ -90,8 +93,6 @@ class Replacement:
     def _lacks_renewals(self) -> bool:
         """Return whether the node has a feeder, and still the former engine, which may tell it no renewals."""
         return "watchdog" in self._children and "engine" in self._former and not self._is_new("engine")
-
-    # ---- what the manager sees --------------------------------------------------------------------------------------
 
     def _view(self) -> int:
         read = self._stamp.read_all()
@@ -114,8 +115,6 @@ class Replacement:
         for name in ("scheduler", "manager"):
             self._renew(name, signal.SIGKILL)
         yield from self._until(lambda: self._is_new("manager") and not before & ~self._view(), _BACK_NS)
-
-    # ---- replacing --------------------------------------------------------------------------------------------------
 
     def _is_new(self, name: str) -> bool:
         return self._children[name].process not in (0, self._former[name])
@@ -173,9 +172,6 @@ class Replacement:
         self._children.pop(_NEXT + following.name, None)
 
 
-# ---- the supervisor's steps ------------------------------------------------------------------------------------------
-
-
 _TRIAL = "trial"
 _TRIAL_NS = 180 * SECOND
 
@@ -185,8 +181,15 @@ class Succession:
     `former`: what the supervisor before this one has handed over."""
 
     def __init__(
-        self, run: Path, config: Path, lock: int, notify: str, log: Log, listeners: Listeners, former: Handover | None = None
-    ) -> None:  # fmt: skip
+        self,
+        run: Path,
+        config: Path,
+        lock: int,
+        notify: str,
+        log: Log,
+        listeners: Listeners,
+        former: Handover | None = None,
+    ) -> None:
         self._run, self._config, self._lock, self._notify, self._log = run, config, lock, notify, log
         self._listeners = listeners
         self._former = former
@@ -209,11 +212,15 @@ class Succession:
                 child.process, child.started_at, child.node = former.process, former.started_at, former.node
                 child.failures, child.failed_at = former.failures, former.failed_at
             self._replacement = Replacement(children, start, stamp)
-            self._reloads.told = msgspec.structs.replace(self._reloads.told, request=self._former.request, has_begun=True, is_over=False)
+            self._reloads.told = msgspec.structs.replace(
+                self._reloads.told, request=self._former.request, has_begun=True, is_over=False
+            )
         try:
             self._reloads.begin()
         except OSError as error:
-            self._log.write("warning", "settings", {"advice": f"{self._run}: `quorate reload` will not work here: {error.strerror}"})
+            self._log.write(
+                "warning", "settings", {"advice": f"{self._run}: `quorate reload` will not work here: {error.strerror}"}
+            )
 
     def turn(self, now: int, objection: str, is_heard: Callable[[], bool]) -> None:
         """Take the next step of a reload, or begin one that is asked for. `objection`: why the supervisor cannot make way now. `is_heard`:
@@ -253,9 +260,9 @@ class Succession:
     def next_at(self, now: int) -> int | None:
         return now + LOOK_NS if self._replacement is not None or self._asked is not None else None
 
-    # ---- the former supervisor --------------------------------------------------------------------------------------
-
-    def _try(self, asked: reloading.ReloadRequest, trial: Child, now: int, objection: str, is_heard: Callable[[], bool]) -> None:
+    def _try(
+        self, asked: reloading.ReloadRequest, trial: Child, now: int, objection: str, is_heard: Callable[[], bool]
+    ) -> None:
         if trial.process:
             if now - trial.started_at > _TRIAL_NS:
                 send(trial.process, signal.SIGKILL)
@@ -268,7 +275,9 @@ class Succession:
                 return
         self._asked = None
         del self._children[_TRIAL]
-        self._refuse(asked, objection or f"the installed version cannot take over (exit code {trial.code}): the log says why")
+        self._refuse(
+            asked, objection or f"the installed version cannot take over (exit code {trial.code}): the log says why"
+        )
 
     def _make_way(self, asked: reloading.ReloadRequest, is_heard: Callable[[], bool]) -> str:
         """Hand over to the installed version. Returns why it was not possible; "": a signal came first."""
@@ -281,7 +290,12 @@ class Succession:
             config, notify = str(self._config), self._notify
             listeners = self._listeners.handed() if asked.takes_sockets else ()
             handover = Handover(
-                config=config, lock=self._lock, notify=notify, request=asked.request, children=children, listeners=listeners
+                config=config,
+                lock=self._lock,
+                notify=notify,
+                request=asked.request,
+                children=children,
+                listeners=listeners,
             )
             hand_over(self._run, asked.python, handover)
         except OSError as error:
@@ -293,8 +307,6 @@ class Succession:
     def _refuse(self, asked: reloading.ReloadRequest, cause: str) -> None:
         self._log.write("warning", "reload-refused", {"cause": cause})
         self._tell(asked.request, problems=(cause,))
-
-    # ---- the next one -----------------------------------------------------------------------------------------------
 
     def _go_on(self, replacement: Replacement, now: int) -> None:
         replacement.turn(now)
@@ -312,5 +324,7 @@ class Succession:
     def _tell(self, request: str, *, step: str = "", problems: tuple[str, ...] = (), is_over: bool = True) -> None:
         told = self._reloads.told
         has_begun = told.has_begun and told.request == request
-        said = msgspec.structs.replace(told, request=request, step=step, problems=problems, has_begun=has_begun, is_over=is_over)
+        said = msgspec.structs.replace(
+            told, request=request, step=step, problems=problems, has_begun=has_begun, is_over=is_over
+        )
         self._reloads.tell(said)

@@ -117,7 +117,9 @@ class Supervisor:
         if self._succession is not None:  # what the former supervisor has started runs already
             self._succession.begin(self._children, self._start, self._stamp)
         programs = [child.name for child in self._children.values() if isinstance(child.program, list)]
-        early = [self._children[name] for name in dict.fromkeys(("corosync", "engine", *programs)) if name in self._children]
+        early = [
+            self._children[name] for name in dict.fromkeys(("corosync", "engine", *programs)) if name in self._children
+        ]
         for child in early:
             if not child.process:
                 self._start(child)
@@ -138,9 +140,9 @@ class Supervisor:
         if code == EXIT_LEFT:
             last_exit.clear(self._run_dir)
         elif code in _EXIT_REASONS or not last_exit.is_recorded(self._run_dir):
-            last_exit.record(self._run_dir, f"{_EXIT_REASONS.get(code, 'a process could not start')} (exit code {code})")
-
-    # ---- turning ------------------------------------------------------------------------------------------------
+            last_exit.record(
+                self._run_dir, f"{_EXIT_REASONS.get(code, 'a process could not start')} (exit code {code})"
+            )
 
     def _turn(self) -> None:
         select.select([self._wakeups.fileno(), self._stop_signals.fileno()], [], [], self._timeout())
@@ -162,7 +164,12 @@ class Supervisor:
         is_reloaded = self._succession is not None and self._succession.holds_engine
         if self._succession is not None and self._exit is None and (not self._stops or self._succession.is_between):
             self._succession.turn(now, self._objection(), lambda: {*self._signals} <= {signal.SIGCHLD})
-        if self._switch is not None and self._exit is None and not is_reloaded and (not self._stops or self._engines_until is not None):
+        if (
+            self._switch is not None
+            and self._exit is None
+            and not is_reloaded
+            and (not self._stops or self._engines_until is not None)
+        ):
             self._change_engine(self._switch, now)
         if now - self._checked_at >= _CHECK_NS:
             self._checked_at = now
@@ -186,8 +193,12 @@ class Supervisor:
         signal.set_wakeup_fd(self._waker.fileno(), warn_on_full_buffer=False)
         for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD):
             signal.signal(number, lambda received, _: self._signals.append(received))
-        signal.pthread_sigmask(signal.SIG_BLOCK, STOPS)  # They are read with their sender. The handler is for those that came before.
-        signal.pthread_sigmask(signal.SIG_UNBLOCK, HELD - STOPS)  # what came while the former supervisor made way comes now
+        signal.pthread_sigmask(
+            signal.SIG_BLOCK, STOPS
+        )  # They are read with their sender. The handler is for those that came before.
+        signal.pthread_sigmask(
+            signal.SIG_UNBLOCK, HELD - STOPS
+        )  # what came while the former supervisor made way comes now
 
     def _objection(self) -> str:
         """Why this supervisor cannot make way for the next one now."""
@@ -326,7 +337,9 @@ class Supervisor:
                 child.is_renewed = True
                 send(child.process, signal.SIGTERM)
         for name in wanted.keys() - self._children.keys():
-            if holds_settings(name) or name == "watchdog":  # the first arbiter needs a feeder, which stays when the last one goes
+            if (
+                holds_settings(name) or name == "watchdog"
+            ):  # the first arbiter needs a feeder, which stays when the last one goes
                 self._children[name] = wanted[name]
                 self._start(wanted[name])
         self._listeners.keep_only({name for child in self._children.values() for name in child.listens})
@@ -378,8 +391,6 @@ class Supervisor:
             spare = self._children[_SPARE] = Child("engine", program, is_over=True, waits_for=switch.next_engine)
             self._start(spare)
 
-    # ---- children -----------------------------------------------------------------------------------------------
-
     def _start(self, child: Child) -> None:
         child.start_at = None
         child.started_at = clock.now()
@@ -417,12 +428,17 @@ class Supervisor:
             self._log.use(STANDARD_ERROR)  # each opens its own, and lets go of it when the file is rotated
             if child.name not in ("corosync", "engine", "watchdog") and not child.name.startswith("disk-"):
                 realtime.set_oom_score(0)  # what the manager starts must not outlive everything else
-            realtime.end_with_parent(parent, ORPHANED if child.name == "watchdog" else signal.SIGKILL)  # holds across exec
+            realtime.end_with_parent(
+                parent, ORPHANED if child.name == "watchdog" else signal.SIGKILL
+            )  # holds across exec
             if isinstance(child.program, list):
                 os.execv(child.program[0], child.program)
             name = {"manager": "quorated"}.get(child.name, f"quorate-{child.name}")
             realtime.name_process(name, *sys.argv[1:])
-            if child.name not in ("tools", *WITHOUT_RIGHTS):  # before they have threads, it forks again and they are confined
+            if child.name not in (
+                "tools",
+                *WITHOUT_RIGHTS,
+            ):  # before they have threads, it forks again and they are confined
                 memory.keep_small()
             code = child.program(self._listeners.of(child.listens)) if child.listens else child.program()
         except BaseException:  # whatever it is, this process ends here and not in the supervisor's code

@@ -67,7 +67,10 @@ def _load(modules: tuple[str, ...]) -> None:
 
 def _read_state(directory: Path) -> None:
     """The newest configuration that is whole, as the next manager will."""
-    numbers = sorted((int(match[1]) for path in directory.glob("cib-*") if (match := GENERATION_NAME.fullmatch(path.name))), reverse=True)
+    numbers = sorted(
+        (int(match[1]) for path in directory.glob("cib-*") if (match := GENERATION_NAME.fullmatch(path.name))),
+        reverse=True,
+    )
     for number in numbers:
         try:
             found = unsealed(number, (directory / f"cib-{number}.xml").read_bytes())
@@ -84,7 +87,9 @@ def _read_state(directory: Path) -> None:
 
 
 def main(arguments: list[str] | None = None) -> int:
-    parser = argparse.ArgumentParser(prog="quorate-trial", description="Whether the installed quorate can take over a running node.")
+    parser = argparse.ArgumentParser(
+        prog="quorate-trial", description="Whether the installed quorate can take over a running node."
+    )
     parser.add_argument("--config", required=True)
     parser.add_argument("--format", type=int, required=True)
     chosen = parser.parse_args(arguments)

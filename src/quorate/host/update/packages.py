@@ -26,7 +26,6 @@ from quorate.model import python
 from quorate.model.patterns import lazy_pattern
 from quorate.model.update import Package, Survey
 
-# ---- running programs ------------------------------------------------------------------------------------------------
 # The programs that an updater runs: without a terminal, in English, and with all that they print in one log.
 
 
@@ -34,9 +33,13 @@ LOG_BYTES_MAX = 8 * 1024 * 1024  # then it becomes the one old log
 OUTPUT_BYTES_MAX = 16 * 1024 * 1024
 LINES_TOLD = 3
 _NOBODY_THERE = {
-    "LC_ALL": "C.UTF-8", "LANGUAGE": "C", "DEBIAN_FRONTEND": "noninteractive", "APT_LISTCHANGES_FRONTEND": "none",
-    "UCF_FORCE_CONFFOLD": "1", "NEEDRESTART_SUSPEND": "1",
-}  # fmt: skip
+    "LC_ALL": "C.UTF-8",
+    "LANGUAGE": "C",
+    "DEBIAN_FRONTEND": "noninteractive",
+    "APT_LISTCHANGES_FRONTEND": "none",
+    "UCF_FORCE_CONFFOLD": "1",
+    "NEEDRESTART_SUSPEND": "1",
+}
 _COMPLAINTS = ("E: ", "Err:", "dpkg: error", "Error", "error:", "Problem")
 
 
@@ -63,7 +66,9 @@ class UpdatePrograms:
         self._seconds = seconds
         self._environment = {**python.without_variables(os.environ), **_NOBODY_THERE, **(variables or {})}
 
-    def must(self, what: str, words: Sequence[str], *, good: Collection[int] = (0,), is_endless: bool = False) -> ProgramEnded:
+    def must(
+        self, what: str, words: Sequence[str], *, good: Collection[int] = (0,), is_endless: bool = False
+    ) -> ProgramEnded:
         """Run a program that must succeed. Raises TaskFailed that begins with `what` when it ends with another code."""
         ended = self.run(words, is_endless=is_endless)
         if ended.code not in good:
@@ -79,9 +84,14 @@ class UpdatePrograms:
         try:
             with tempfile.TemporaryFile(dir=self.log.parent) as file:
                 process = subprocess.Popen(
-                    words, stdin=subprocess.DEVNULL, stdout=file, stderr=subprocess.STDOUT, env=self._environment, cwd="/",
+                    words,
+                    stdin=subprocess.DEVNULL,
+                    stdout=file,
+                    stderr=subprocess.STDOUT,
+                    env=self._environment,
+                    cwd="/",
                     start_new_session=True,
-                )  # fmt: skip
+                )
                 code = self._awaited(process, None if is_endless else self._seconds)
                 file.seek(max(0, file.tell() - OUTPUT_BYTES_MAX))
                 output = file.read().decode(errors="replace")
@@ -110,9 +120,6 @@ class UpdatePrograms:
                 file.write(text)
         except OSError as error:
             raise TaskFailed(f"{self.log} cannot be written: {error.strerror}") from None
-
-
-# ---- package managers ------------------------------------------------------------------------------------------------
 
 
 LOCK_SECONDS = 600  # another package manager is waited for, when the node is empty already
@@ -152,8 +159,6 @@ def _survey(manager: str, packages: Sequence[Package], kept_back: Sequence[str] 
     return Survey(manager=manager, count=len(packages), packages=tuple(packages), kept_back=tuple(kept_back[:50]))
 
 
-# ---- apt --------------------------------------------------------------------------------------------------------------
-
 _INSTALLS = lazy_pattern(r"(?m)^Inst (\S+) (?:\[(\S+)\] )?\((\S+) ")
 _KEPT_BACK = lazy_pattern(r"have been kept back:\n((?: .*\n)+)")
 _CHANGED_FILE = lazy_pattern(r"(?m)^Configuration file '(.+)'$")
@@ -168,7 +173,9 @@ class Apt:
         """A dry run succeeds with a held lock and after an interruption, and `update` without any source: each is asked by itself."""
         must = self._programs.must
         if self._programs.run(["dpkg", "--audit"]).output.strip():
-            raise TaskFailed("an earlier installation is not complete; `dpkg --audit` names it, and `dpkg --configure -a` completes it")
+            raise TaskFailed(
+                "an earlier installation is not complete; `dpkg --audit` names it, and `dpkg --configure -a` completes it"
+            )
         must(_NO_DATABASE, ["apt-get", "-q", "-o", f"DPkg::Lock::Timeout={FIRST_LOCK_SECONDS}", "check"])
         must(_NO_SOURCE, ["apt-get", "-q", "--error-on=any", "update"])
         told = must(_NO_LIST, ["apt-get", "-q", "--simulate", "--with-new-pkgs", "upgrade"]).output
@@ -182,8 +189,13 @@ class Apt:
 
     def install(self, packages: Sequence[Package]) -> tuple[str, ...]:
         told = ""
-        if self._programs.run(["dpkg", "--audit"]).output.strip() or self._programs.run(["apt-get", "-q", "check"]).code:
-            told = self._programs.run(["dpkg", *_OLD_FILES, "--configure", "-a"], is_endless=True).output  # apt says what is left
+        if (
+            self._programs.run(["dpkg", "--audit"]).output.strip()
+            or self._programs.run(["apt-get", "-q", "check"]).code
+        ):
+            told = self._programs.run(
+                ["dpkg", *_OLD_FILES, "--configure", "-a"], is_endless=True
+            ).output  # apt says what is left
         if packages:
             told += self._programs.must(_NOT_INSTALLED, self._install(packages), is_endless=True).output
         changed = dict.fromkeys(_CHANGED_FILE.findall(told))
@@ -192,7 +204,11 @@ class Apt:
     @staticmethod
     def _install(packages: Sequence[Package], *more: str) -> list[str]:
         """The command that installs packages. New packages come as dependencies, so that apt may remove them again."""
-        options = [f"DPkg::Lock::Timeout={LOCK_SECONDS}", "Dpkg::Use-Pty=0", *(f"Dpkg::Options::={each}" for each in _OLD_FILES)]
+        options = [
+            f"DPkg::Lock::Timeout={LOCK_SECONDS}",
+            "Dpkg::Use-Pty=0",
+            *(f"Dpkg::Options::={each}" for each in _OLD_FILES),
+        ]
         named = [f"{each.name}={each.version}" for each in packages if each.former]
         given = [word for each in options for word in ("-o", each)]
         return ["apt-get", "-q", "--yes", "--no-remove", "--only-upgrade", *given, *more, "install", "--", *named]
@@ -200,8 +216,6 @@ class Apt:
     def wants_reboot(self) -> bool:
         return False  # its packages write a file
 
-
-# ---- dnf --------------------------------------------------------------------------------------------------------------
 
 _DNF_LINE = lazy_pattern(r"(?m)^new (\S+) (\S+)$")
 
@@ -215,8 +229,12 @@ class Dnf:
         must(_NO_DATABASE, ["rpm", "--query", "--all", "--quiet"])
         must(_NO_SOURCE, ["dnf", "-y", "--refresh", "--setopt=*.skip_if_unavailable=false", "makecache"])
         form = "new %{name}.%{arch} %{epoch}:%{version}-%{release}\n"
-        told = must(_NO_LIST, ["dnf", "-q", "-y", "repoquery", "--upgrades", "--latest-limit=1", "--queryformat", form]).output
-        return _survey("dnf", [Package(name, version) for name, version in _DNF_LINE.findall(told) if not name.endswith(".src")])
+        told = must(
+            _NO_LIST, ["dnf", "-q", "-y", "repoquery", "--upgrades", "--latest-limit=1", "--queryformat", form]
+        ).output
+        return _survey(
+            "dnf", [Package(name, version) for name, version in _DNF_LINE.findall(told) if not name.endswith(".src")]
+        )
 
     def fetch(self, packages: Sequence[Package]) -> None:
         if packages:
@@ -226,14 +244,18 @@ class Dnf:
         """Install the packages. dnf ends with 0 when a script of a package fails after its files are in place."""
         if not packages:
             return ()
-        told = self._programs.must(_NOT_INSTALLED, ["dnf", "-y", "upgrade", *self._named(packages)], is_endless=True).output
+        told = self._programs.must(
+            _NOT_INSTALLED, ["dnf", "-y", "upgrade", *self._named(packages)], is_endless=True
+        ).output
         if failed := next((line.strip() for line in told.splitlines() if "scriptlet failed" in line), ""):
             raise TaskFailed(f"{_NOT_INSTALLED} ({failed}); see {self._programs.log}")
         return _kept_by_rpm(told)
 
     @staticmethod
     def _named(packages: Sequence[Package]) -> list[str]:
-        return [f"{name}-{each.version}.{machine}" for each in packages for name, _, machine in (each.name.rpartition("."),)]
+        return [
+            f"{name}-{each.version}.{machine}" for each in packages for name, _, machine in (each.name.rpartition("."),)
+        ]
 
     def wants_reboot(self) -> bool:
         """Whether dnf asks for a reboot. Without its plug-in dnf ends with 1, too."""
@@ -245,15 +267,18 @@ _RPM_NEW = lazy_pattern(r"warning: (\S+) created as (\S+\.rpmnew)")
 
 
 def _kept_by_rpm(told: str) -> tuple[str, ...]:
-    return tuple(f"{path} is kept as it was; the package's is {new}" for path, new in dict.fromkeys(_RPM_NEW.findall(told)))
+    return tuple(
+        f"{path} is kept as it was; the package's is {new}" for path, new in dict.fromkeys(_RPM_NEW.findall(told))
+    )
 
-
-# ---- zypper -----------------------------------------------------------------------------------------------------------
 
 _ZYPPER = ("zypper", "--non-interactive")
 _ZYPPER_UPDATE = lazy_pattern(r"<update ([^>]*)>")
 _ZYPPER_VALUE = lazy_pattern(r'([\w-]+)="([^"]*)"')
-_ZYPPER_REBOOT, _ZYPPER_AGAIN = 102, 103  # 106: a source was left out; 107: a script failed, though the package counts as installed
+_ZYPPER_REBOOT, _ZYPPER_AGAIN = (
+    102,
+    103,
+)  # 106: a source was left out; 107: a script failed, though the package counts as installed
 
 
 class Zypper:
@@ -266,7 +291,9 @@ class Zypper:
         must(f"{_NO_SOURCE}, or zypper is locked", [*_ZYPPER, "refresh"])
         told = must(_NO_LIST, [*_ZYPPER, "--xmlout", "--no-refresh", "list-updates"]).output
         found = [dict(_ZYPPER_VALUE.findall(each)) for each in _ZYPPER_UPDATE.findall(told)]
-        packages = [Package(f"{each['name']}.{each['arch']}", each["edition"], each.get("edition-old", "")) for each in found]
+        packages = [
+            Package(f"{each['name']}.{each['arch']}", each["edition"], each.get("edition-old", "")) for each in found
+        ]
         return _survey("zypper", packages)
 
     def fetch(self, packages: Sequence[Package]) -> None:
@@ -290,9 +317,6 @@ class Zypper:
 
     def wants_reboot(self) -> bool:
         return self._programs.run([*_ZYPPER, "needs-rebooting"]).code == _ZYPPER_REBOOT
-
-
-# ---- the user's -------------------------------------------------------------------------------------------------------
 
 
 class Own:

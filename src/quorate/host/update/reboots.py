@@ -71,7 +71,6 @@ def _numbers(release: str) -> tuple[list[int], ...]:
     return tuple([int(number) for number in re.findall(r"\d+", part)] for part in re.split(r"[a-z]+", release))
 
 
-# ---- the lock --------------------------------------------------------------------------------------------------------
 # A lock of systemd-logind that delays the end of the machine, so that a reboot after an automatic update can wait for its turn.
 # The lock is of the kind `delay`: root passes through one that blocks. logind waits for `InhibitDelayMaxSec` at most. Only a reboot that
 # a package has asked for waits. A power-off never does: there may be a battery that runs out. Source: org.freedesktop.login1(5).
@@ -125,13 +124,19 @@ class Inhibitor:
         from dbus_fast import BusType
         from dbus_fast.aio import MessageBus
 
-        bus = await asyncio.wait_for(MessageBus(bus_type=BusType.SYSTEM, negotiate_unix_fd=True).connect(), ANSWER_SECONDS)
+        bus = await asyncio.wait_for(
+            MessageBus(bus_type=BusType.SYSTEM, negotiate_unix_fd=True).connect(), ANSWER_SECONDS
+        )
         news: asyncio.Queue[bool | None] = asyncio.Queue()
-        bus.add_message_handler(lambda message: news.put_nowait(message.body[0]) if message.member == "PrepareForShutdown" else None)
+        bus.add_message_handler(
+            lambda message: news.put_nowait(message.body[0]) if message.member == "PrepareForShutdown" else None
+        )
         ended = asyncio.ensure_future(bus.wait_for_disconnect())  # type: ignore[no-untyped-call]
         ended.add_done_callback(lambda _: news.put_nowait(None))
         try:
-            await _call(bus, "org.freedesktop.DBus", "/org/freedesktop/DBus", "org.freedesktop.DBus", "AddMatch", _SIGNAL)
+            await _call(
+                bus, "org.freedesktop.DBus", "/org/freedesktop/DBus", "org.freedesktop.DBus", "AddMatch", _SIGNAL
+            )
             is_ending: bool | None = False
             while is_ending is not None:
                 if not is_ending:
@@ -166,7 +171,14 @@ async def _call(bus: MessageBus, destination: str, path: str, interface: str, me
     """Call a method on the bus. Raises OSError."""
     from dbus_fast import Message, MessageType
 
-    message = Message(destination=destination, path=path, interface=interface, member=member, signature="s" * len(texts), body=[*texts])
+    message = Message(
+        destination=destination,
+        path=path,
+        interface=interface,
+        member=member,
+        signature="s" * len(texts),
+        body=[*texts],
+    )
     answer = await asyncio.wait_for(bus.call(message), ANSWER_SECONDS)
     if answer is None or answer.message_type is not MessageType.METHOD_RETURN:
         raise OSError(f"{member}: {' '.join(map(str, answer.body)) if answer is not None else 'no answer'}")

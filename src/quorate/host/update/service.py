@@ -45,7 +45,6 @@ from . import reboots
 from .packages import TaskFailed, UpdatePrograms, manager_of, require_program
 from .reboots import Inhibitor
 
-# ---- tasks -----------------------------------------------------------------------------------------------------------
 # What an updater's tasks are on a real machine (`core/update/updater`).
 
 
@@ -59,7 +58,9 @@ class Tasks:
     """Carries out the updater's tasks on this machine. `unit`: of the cluster's program on this machine. `before_reboot`: lets go of what
     makes reboots wait."""
 
-    def __init__(self, node: str, unit: str, log: Path, variables: dict[str, str], before_reboot: Callable[[], None]) -> None:
+    def __init__(
+        self, node: str, unit: str, log: Path, variables: dict[str, str], before_reboot: Callable[[], None]
+    ) -> None:
         self._node, self._unit, self._log = node, unit, log
         self._variables = {**variables, "QUORATE_NODE": node}
         self._before_reboot = before_reboot
@@ -67,7 +68,9 @@ class Tasks:
     def do(self, task: Task, job: UpdateJob) -> TaskResult:
         """Carry out a task. It takes long, so it is for a thread."""
         try:
-            return self._done(task, job, UpdatePrograms(self._log, job.options.timeout_s, self._variables)) or TaskResult()
+            return (
+                self._done(task, job, UpdatePrograms(self._log, job.options.timeout_s, self._variables)) or TaskResult()
+            )
         except TaskFailed as trouble:
             return TaskResult(problem=str(trouble))
         except OSError as error:
@@ -96,10 +99,14 @@ class Tasks:
                 self._before_reboot()
                 programs.must("the machine does not reboot", ["systemctl", "reboot"])
                 time.sleep(REBOOT_SECONDS)
-                raise TaskFailed(f"the machine has not rebooted within {REBOOT_SECONDS} s; `systemctl list-jobs` says what it waits for")
+                raise TaskFailed(
+                    f"the machine has not rebooted within {REBOOT_SECONDS} s; `systemctl list-jobs` says what it waits for"
+                )
             case Task.CONFIRM:
                 if job.kernel not in ("", reboots.running_kernel()):
-                    raise TaskFailed(f"it has booted the kernel {reboots.running_kernel()}, not {job.kernel}; look at its boot loader")
+                    raise TaskFailed(
+                        f"it has booted the kernel {reboots.running_kernel()}, not {job.kernel}; look at its boot loader"
+                    )
             case Task.JOIN:
                 programs.must("the node cannot join the cluster", ["systemctl", "start", self._unit])
             case Task.VERIFY:
@@ -122,17 +129,18 @@ class Tasks:
         survey = manager.survey()
         require_room(has_kernel=bool(reboots.expected(survey.packages)))
         why = reboots.expected(survey.packages) or reboots.needed(programs)
-        return msgspec.structs.replace(survey, reboot=why or ("the package manager asks for it" if manager.wants_reboot() else ""))
+        return msgspec.structs.replace(
+            survey, reboot=why or ("the package manager asks for it" if manager.wants_reboot() else "")
+        )
 
 
 def require_room(*, has_kernel: bool) -> None:
     """Check that the disks have room for an update. Raises TaskFailed."""
     for place, needed in {**ROOM, **(ROOM_FOR_A_KERNEL if has_kernel else {})}.items():
         if Path(place).is_dir() and (free := shutil.disk_usage(place).free) < needed:
-            raise TaskFailed(f"{place} has only {free // MIB} MiB free, and an update needs {needed // MIB}; free some space")
-
-
-# ---- the service -----------------------------------------------------------------------------------------------------
+            raise TaskFailed(
+                f"{place} has only {free // MIB} MiB free, and an update needs {needed // MIB}; free some space"
+            )
 
 
 REMOTE_KEY, REMOTE_RUN, REMOTE_STATE = "/etc/quorate/remotekey", "/run/quorate", "/var/lib/quorate"
@@ -159,7 +167,10 @@ class UpdaterService:
         self._kept = self._read()
         self._updater = Updater(home.node, clock.boot_id(), self._kept)
         self._inhibitor = Inhibitor(lambda why: log.write("warning", "updater-no-lock", {"cause": why}))
-        variables = {"QUORATE_RUN": str(home.run), **({"QUORATE_CONFIG": str(home.source)} if home.unit == "quorate" else {})}
+        variables = {
+            "QUORATE_RUN": str(home.run),
+            **({"QUORATE_CONFIG": str(home.source)} if home.unit == "quorate" else {}),
+        }
         self._tasks = Tasks(home.node, home.unit, home.state / "output.log", variables, self._inhibitor.release)
         self._news: queue.SimpleQueue[TaskResult | None] = queue.SimpleQueue()
         self._task: Task | None = None  # under way
@@ -177,7 +188,11 @@ class UpdaterService:
         while not self._is_ending or self._task is Task.INSTALL:
             status = self._ask(protocol.StatusQuery(serial=1, cib=False))
             told = status if isinstance(status, protocol.StatusReply) else None
-            seen = None if told is None or told.updates is None else ClusterWord(updates=told.updates, stands=told.update_stands)
+            seen = (
+                None
+                if told is None or told.updates is None
+                else ClusterWord(updates=told.updates, stands=told.update_stands)
+            )
             self._let_reboot(seen, told)
             if self._task is None and not self._is_ending:
                 self._begin(self._updater.due(seen))
@@ -206,8 +221,6 @@ class UpdaterService:
             self._updater.done(self._task, result)
             self._task = None
             self._keep()
-
-    # ---- tasks --------------------------------------------------------------------------------------------------
 
     def _begin(self, task: Task | None) -> None:
         """What cannot be noted on the disk is not begun, but for the way back into the cluster."""
@@ -254,15 +267,15 @@ class UpdaterService:
         except OSError:
             return getattr(self, "_files", ())
 
-    # ---- the cluster --------------------------------------------------------------------------------------------
-
     def _let_reboot(self, seen: ClusterWord | None, status: protocol.StatusReply | None) -> None:
         now, is_waiting = clock.now(), self._inhibitor.is_waiting
         if not is_waiting or self._task is Task.INSTALL or (seen is not None and seen.stands):
             self._stood_at = now
         if is_waiting and not self._updater.wants_reboot:
             self._log.write("notice", "reboot-waits", {})
-        is_outside = status is None and not self._home.run.joinpath("manager.sock").exists() and self._task is not Task.INSTALL
+        is_outside = (
+            status is None and not self._home.run.joinpath("manager.sock").exists() and self._task is not Task.INSTALL
+        )
         if is_waiting and (self._updater.may_reboot(seen) or is_outside or now > self._stood_at + ALONE_NS):
             self._log.write("notice", "reboot-goes-on", {})
             self._inhibitor.release()
@@ -302,7 +315,14 @@ def _home(config: str | None, key: str) -> Home:
         return Home(node=node, unit="quorate-remote", run=run, state=Path(REMOTE_STATE, "update"), source=Path(key))
     chosen = places.load_settings(source)
     where = places.places(chosen)
-    return Home(node=chosen.node, unit="quorate", run=where.run, state=where.state / "update", source=source, log_file=chosen.log_file)
+    return Home(
+        node=chosen.node,
+        unit="quorate",
+        run=where.run,
+        state=where.state / "update",
+        source=source,
+        log_file=chosen.log_file,
+    )
 
 
 @click.command()
@@ -324,7 +344,11 @@ def updater(config: str | None, key: str) -> int:
         lock = os.open(home.state, os.O_RDONLY | os.O_CLOEXEC)
         fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except OSError as error:
-        why = "another updater runs on this machine" if isinstance(error, BlockingIOError) else f"{error.strerror}; run as root"
+        why = (
+            "another updater runs on this machine"
+            if isinstance(error, BlockingIOError)
+            else f"{error.strerror}; run as root"
+        )
         click.echo(f"error: {home.state}: {why}", err=True)
         return 1
     if UpdaterService(home, Log(home.node, "updater", home.log_file)).serve():

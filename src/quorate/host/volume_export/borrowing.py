@@ -40,18 +40,24 @@ class Borrowing:
     def __init__(self, system: System, volume: Volume, node: str) -> None:
         self._system, self._volume, self._node = system, volume, node
         self._found = ""
-        self._patterns: dict[str, tuple[str, str]] = {}  # owner -> a record's file and text, with NAME for that of the target
+        self._patterns: dict[
+            str, tuple[str, str]
+        ] = {}  # owner -> a record's file and text, with NAME for that of the target
 
     def find(self, owner: str) -> None:
         """Find the target by which `owner` lends the volume. Raises StepFailed when it lends none. Quick also where it is dead."""
         portal = self._portal(owner)
         address, _, port = portal.rpartition(":")
         self._found = ""
-        told = self._system.targets(address.strip("[]"), int(port), self._volume.borrower_of(self._node), PROBE_SECONDS, FIND_SECONDS)
+        told = self._system.targets(
+            address.strip("[]"), int(port), self._volume.borrower_of(self._node), PROBE_SECONDS, FIND_SECONDS
+        )
         if told is None:
             raise StepFailed(f"{owner} does not answer at {portal}, or lends nothing")
         begin = self._volume.lending_of(owner)
-        names = sorted(name for name in told if name.startswith(begin) and name.removeprefix(begin).isalnum())  # files are called so
+        names = sorted(
+            name for name in told if name.startswith(begin) and name.removeprefix(begin).isalnum()
+        )  # files are called so
         if not names:
             raise StepFailed(f"{owner} does not lend {self._volume.name}")
         self._found = names[-1]
@@ -63,7 +69,9 @@ class Borrowing:
             self._system.run(*record)
         except StepFailed:  # there is none yet
             self._system.run(*record, "-o", "new")
-        self._system.run(*record, "-o", "update", "-n", "iface.initiatorname", "-v", self._volume.borrower_of(self._node))
+        self._system.run(
+            *record, "-o", "update", "-n", "iface.initiatorname", "-v", self._volume.borrower_of(self._node)
+        )
 
     def prepare(self) -> None:
         """Make the patterns of records for a later login at any of the others. Raises StepFailed."""
@@ -132,8 +140,6 @@ class Borrowing:
             self._system.run(*record, "--logout")
             self._system.run(*record, "-o", "delete")
         self._found = ""
-
-    # ---- as the kernel has it -----------------------------------------------------------------------------------------
 
     def session(self) -> tuple[str, bool]:
         """The node whose lending is used, "" none, and whether the session is up."""

@@ -28,7 +28,8 @@ _QUIET = 'SUBSYSTEM=="block", KERNEL=="dm-*", {}, ENV{{DM_COOKIE}}="", ENV{{DISK
 # Before the device mapper's own rules; then behind them and before those that read devices: 10 and 13 as LVM numbers them, 55 and 60 in
 # Debian.
 RULES = {
-    "/run/udev/rules.d/09-quorate-front.rules": _QUIET.format('ATTR{dm/name}=="front-*"') + _QUIET.format('ENV{DM_COOKIE}=="4390912"'),
+    "/run/udev/rules.d/09-quorate-front.rules": _QUIET.format('ATTR{dm/name}=="front-*"')
+    + _QUIET.format('ENV{DM_COOKIE}=="4390912"'),
     "/run/udev/rules.d/12-quorate-front.rules": _APART,
     "/run/udev/rules.d/56-quorate-front.rules": _APART,
 }
@@ -124,7 +125,9 @@ class Device:
         requests than its disks take would make md throw them out."""
         size = self._system.read(f"/sys/class/block/{block}/queue/logical_block_size")
         if size not in ("", str(SECTOR_BYTES)):
-            raise StepFailed(f"the disks of {self._volume} have sectors of {size} bytes, and clients can be given {SECTOR_BYTES} only")
+            raise StepFailed(
+                f"the disks of {self._volume} have sectors of {size} bytes, and clients can be given {SECTOR_BYTES} only"
+            )
 
     def _sectors(self, block: str) -> int:
         text = self._system.read(f"/sys/class/block/{block}/size")

@@ -53,7 +53,11 @@ class _Talk:
                 continue  # it has more to say about this stage
             if header[1] & 3 == FULL:
                 return
-            stage, wanted, words = OPERATIONAL, FULL, ["HeaderDigest=None", "DataDigest=None", f"MaxRecvDataSegmentLength={RECEIVE_BYTES}"]
+            stage, wanted, words = (
+                OPERATIONAL,
+                FULL,
+                ["HeaderDigest=None", "DataDigest=None", f"MaxRecvDataSegmentLength={RECEIVE_BYTES}"],
+            )
         raise NoAnswer("the login does not end")
 
     def ask(self, question: str) -> list[str]:
@@ -70,11 +74,18 @@ class _Talk:
         self, code: int, flags: int, own: bytes, tag: int, words: list[str], wanted: int
     ) -> tuple[tuple[int, int, int, int, bytes, int, int, int], bytes]:
         data = "".join(f"{word}\0" for word in words).encode()
-        self._connection.sendall(_HEADER.pack(code, flags, len(data), own, 1, tag, 1, self._next_answer) + _padded(data))
+        self._connection.sendall(
+            _HEADER.pack(code, flags, len(data), own, 1, tag, 1, self._next_answer) + _padded(data)
+        )
         answer = self._read(48)
         header = _ANSWER.unpack_from(answer)
         length = header[3] & 0xFFFFFF
-        if header[0] & 0x3F != wanted or header[3] >> 24 or length > DATA_BYTES_MAX or (wanted == LOGIN_ANSWER and any(answer[36:38])):
+        if (
+            header[0] & 0x3F != wanted
+            or header[3] >> 24
+            or length > DATA_BYTES_MAX
+            or (wanted == LOGIN_ANSWER and any(answer[36:38]))
+        ):
             raise NoAnswer(f"answer {header[0]:#x}, status {answer[36:38].hex()}")
         self._next_answer = header[7] + 1
         return header, self._read(length + -length % 4)[:length]

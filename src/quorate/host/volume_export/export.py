@@ -24,7 +24,12 @@ IMPLICIT = "1"
 NOTHING = "NULL"  # takes a user's name or a password out again
 CLOSING_SECONDS = 0.5  # sessions with requests that wait end when these have failed
 DRAIN_SECONDS = 8.0
-_OPEN_TO_ALL = {"authentication": "0", "generate_node_acls": "1", "demo_mode_write_protect": "0", "cache_dynamic_acls": "1"}
+_OPEN_TO_ALL = {
+    "authentication": "0",
+    "generate_node_acls": "1",
+    "demo_mode_write_protect": "0",
+    "cache_dynamic_acls": "1",
+}
 _HIDDEN = {"authentication": "0", "generate_node_acls": "0", "demo_mode_discovery": "0", "prod_mode_write_protect": "0"}
 
 
@@ -37,8 +42,6 @@ class Export:
         self._target = f"{ROOT}/iscsi/{volume.target_of(node)}"
         self._closing: threading.Thread | None = None
         self._access = Access()
-
-    # ---- the object and its clients' target ---------------------------------------------------------------------------
 
     def load(self) -> None:
         """Load the kernel modules that a front needs. A missing one is named here; dmsetup would only say "Invalid argument"."""
@@ -99,8 +102,6 @@ class Export:
             system.remove(group)
         system.remove(target)
 
-    # ---- who may log in -----------------------------------------------------------------------------------------------
-
     def admit(self, access: Access) -> None:
         """Set who may log in. Those who are connected and may be go on; the others lose their sessions."""
         self._access = access
@@ -145,8 +146,6 @@ class Export:
         system.remove(f"{known}/lun_0")
         system.remove(known)
 
-    # ---- sessions -----------------------------------------------------------------------------------------------------
-
     def is_open(self) -> bool:
         """Whether clients can log in. The kernel says that a target is enabled until the last of its requests has ended, though nobody
         can use it any more."""
@@ -180,8 +179,6 @@ class Export:
         thread.start()
         return thread
 
-    # ---- lending ------------------------------------------------------------------------------------------------------
-
     def lendings(self) -> list[str]:
         """The names of the targets by which this node lends the volume."""
         begin = self._volume.lending_of(self._node)
@@ -206,14 +203,14 @@ class Export:
                 raise StepFailed("requests of the other controller do not end")
             self._remove_target(target)
 
-    # ---- which path is the best ---------------------------------------------------------------------------------------
-
     def best(self) -> str:
-        """"The node with the optimized path; "" until somebody has said it."""
+        """ "The node with the optimized path; "" until somebody has said it."""
         states = {node: self._system.read(f"{self._core}/alua/{node}/alua_access_state") for node in self._volume.nodes}
         best = [node for node, state in states.items() if state == OPTIMIZED]
         return best[0] if len(best) == 1 else ""
 
     def prefer(self, best: str) -> None:
         for node in self._volume.nodes:
-            self._system.write(f"{self._core}/alua/{node}/alua_access_state", OPTIMIZED if node == best else NON_OPTIMIZED)
+            self._system.write(
+                f"{self._core}/alua/{node}/alua_access_state", OPTIMIZED if node == best else NON_OPTIMIZED
+            )

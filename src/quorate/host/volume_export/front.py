@@ -25,7 +25,6 @@ from .operations import Kernel
 from .requests import CLIENT_PORT, Access, Reply, Volume
 from .system import StepFailed, System
 
-# ---- what is seen ----------------------------------------------------------------------------------------------------
 # What the keeper sees once a second of all fronts: paths, connections, copies of journals. Tests give their own.
 
 
@@ -80,9 +79,6 @@ def port_of(portal: str, default: int) -> int:
     return int(port) if port.isdigit() else default
 
 
-# ---- the front -------------------------------------------------------------------------------------------------------
-
-
 MEASURE_NS = 10 * SECOND  # between looks at the size of the volume: somebody may have extended it
 _PRIORITIES = {"error": syslog.LOG_ERR, "warning": syslog.LOG_WARNING}
 Post = Callable[[Callable[[], None]], None]
@@ -128,7 +124,9 @@ class KeptFront:
         seen = flows if changes == self.changes and self._machine.step is None else None
         # An array that starts or stops gives no answer for as long as its slowest disk needs.
         copies = self._kernel.copies() if self._machine.state is State.REAL else None
-        self._tell(interface.Looked(flows=seen, client_lost=client_lost, borrower_silent=borrower_silent, copies=copies))
+        self._tell(
+            interface.Looked(flows=seen, client_lost=client_lost, borrower_silent=borrower_silent, copies=copies)
+        )
 
     def _measure(self) -> None:
         """Find out whether the volume has a new size. In a thread: the other controller is asked, too. A failure is found by others."""

@@ -115,15 +115,15 @@ class Keeper:
         (self._directory / "socket").unlink(missing_ok=True)
         listener.close()
 
-    # ---- agents -----------------------------------------------------------------------------------------------------
-
     def _accept(self, listener: socket.socket) -> None:
         while True:
             try:
                 connection, _ = listener.accept()
             except OSError:
                 return  # it is closed: this process ends
-            if is_allowed(VOLUME_EXPORT, connection, Request.__name__) and self._agents.acquire(timeout=REQUEST_SECONDS):
+            if is_allowed(VOLUME_EXPORT, connection, Request.__name__) and self._agents.acquire(
+                timeout=REQUEST_SECONDS
+            ):
                 threading.Thread(target=self._serve, args=(connection,), daemon=True, name="agent").start()
             else:
                 connection.close()
@@ -165,7 +165,9 @@ class Keeper:
         notice = notice_in(request.environment) if request.action == "notify" else None
         owner = owner_in(request.environment, request.node)
         successor = successor_in(request.environment)
-        front.ask(interface.Asked(number=0, action=request.action, owner=owner, successor=successor, notice=notice), reply)
+        front.ask(
+            interface.Asked(number=0, action=request.action, owner=owner, successor=successor, notice=notice), reply
+        )
 
     def _answered(self) -> None:
         self._waiting -= 1
@@ -199,8 +201,6 @@ class Keeper:
             del self._fronts[name]
             (self._directory / f"{name}.front").unlink(missing_ok=True)
 
-    # ---- looking ----------------------------------------------------------------------------------------------------
-
     def _look(self) -> None:
         """Look at the kernel. In a thread, because a command may hang. Each front hears something every second all the same."""
         now = clock.now()
@@ -223,7 +223,9 @@ class Keeper:
                 client_lost, borrower_silent = front.callers.look(clock.now(), flows=did_flow and flows is True)
             except OSError:
                 client_lost, borrower_silent = True, False  # not known: nothing old is sent on
-            self._inbox.put(lambda each=(front, changes, flows, client_lost, borrower_silent): each[0].looked(*each[1:]))  # type: ignore[misc]
+            self._inbox.put(
+                lambda each=(front, changes, flows, client_lost, borrower_silent): each[0].looked(*each[1:])  # type: ignore[misc]
+            )
         self._inbox.put(self._looked)
 
     def _looked(self) -> None:
@@ -234,7 +236,6 @@ def _admitting(reply: Callable[[Reply], None]) -> Callable[[Reply], None]:
     return lambda answer: reply(msgspec.structs.replace(answer, admits=True))
 
 
-# ---- the command and the guardian ------------------------------------------------------------------------------------
 # `quorate fronts`: start the keeper of this node's fronts. The agent ocf:quorate:VolumeFront does it.
 # A guardian starts the keeper again when it dies, so that nothing waits longer in a front than it may. It knows nothing itself.
 
@@ -309,7 +310,9 @@ def _guard(directory: Path, writer: int) -> None:
             _, status = os.waitpid(child, 0)
             if status == 0:
                 break
-            syslog.syslog(syslog.LOG_ERR, f"the keeper ended ({os.waitstatus_to_exitcode(status)}); it is started again")
+            syslog.syslog(
+                syslog.LOG_ERR, f"the keeper ended ({os.waitstatus_to_exitcode(status)}); it is started again"
+            )
             time.sleep(AGAIN_SECONDS)
     finally:
         os._exit(0)
@@ -346,8 +349,13 @@ def _heartbeat_addresses() -> dict[str, str]:
     try:
         settings = places.load_settings(places.config_path(None))
     except (SettingsError, places.PlaceError) as error:
-        raise StepFailed(f"the addresses between the controllers are not known: give them with inner= ({error})") from None
+        raise StepFailed(
+            f"the addresses between the controllers are not known: give them with inner= ({error})"
+        ) from None
     link = next((each for each in settings.links if isinstance(each, NetworkLink)), None)
     if link is None:
         raise StepFailed("the cluster has no heartbeat network: give the addresses between the controllers with inner=")
-    return {name: f"[{address}]:{INNER_PORT}" if ":" in address else f"{address}:{INNER_PORT}" for name, address in link.addresses.items()}
+    return {
+        name: f"[{address}]:{INNER_PORT}" if ":" in address else f"{address}:{INNER_PORT}"
+        for name, address in link.addresses.items()
+    }

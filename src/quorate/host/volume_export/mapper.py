@@ -12,7 +12,9 @@ import struct
 from quorate import kernel
 
 CONTROL = "/dev/mapper/control"
-_HEADER = struct.Struct("=IIIIIIiIIIQ128s129s7x")  # dm_ioctl: version, data_size, data_start, targets, opens, flags, event, pad, device
+_HEADER = struct.Struct(
+    "=IIIIIIiIIIQ128s129s7x"
+)  # dm_ioctl: version, data_size, data_start, targets, opens, flags, event, pad, device
 _TARGET = struct.Struct("=QQiI16s")  # dm_target_spec: start, length, status, next, type
 _VERSION = (4, 0, 0)
 _REQUEST = 0xC000FD00 | _HEADER.size << 16
@@ -39,7 +41,12 @@ def load(name: str, table: str) -> None:
     start, length, kind, arguments = table.strip().split(" ", 3)
     text = arguments.encode() + b"\0"
     size = (_TARGET.size + len(text) + 7) & ~7
-    _ask(TABLE_LOAD, name, targets=1, data=(_TARGET.pack(int(start), int(length), 0, size, kind.encode()) + text).ljust(size, b"\0"))
+    _ask(
+        TABLE_LOAD,
+        name,
+        targets=1,
+        data=(_TARGET.pack(int(start), int(length), 0, size, kind.encode()) + text).ljust(size, b"\0"),
+    )
 
 
 def clear(name: str) -> None:

@@ -121,7 +121,6 @@ class Operations:
         self._device.remove()
 
 
-# ---- the journal -----------------------------------------------------------------------------------------------------
 # The write-back journal of a RAID set: md's RAID 5 or 6 journal on a device that DRBD mirrors to the other controller.
 
 

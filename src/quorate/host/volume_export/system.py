@@ -23,14 +23,20 @@ class System:
     def __init__(self, root: Path = Path("/")) -> None:
         self.root = root
 
-    # ---- commands ---------------------------------------------------------------------------------------------------
-
     def run(self, *command: str, data: str = "", seconds: float = COMMAND_SECONDS) -> str:
         """Run a command, and return its output. Raises StepFailed."""
         environment = {**os.environ, "LC_ALL": "C", "PATH": _PATH}
         try:
-            done = subprocess.run(command, input=data, capture_output=True, text=True, errors="replace", timeout=seconds,
-                                  check=False, env=environment)  # fmt: skip
+            done = subprocess.run(
+                command,
+                input=data,
+                capture_output=True,
+                text=True,
+                errors="replace",
+                timeout=seconds,
+                check=False,
+                env=environment,
+            )
         except FileNotFoundError:
             raise StepFailed(f"{command[0]} is not installed: install the package that holds it") from None
         except subprocess.TimeoutExpired:
@@ -48,7 +54,9 @@ class System:
         except OSError as error:
             raise StepFailed(f"device-mapper refuses `{action}` of {name}: {error.strerror}") from None
 
-    def targets(self, address: str, port: int, initiator: str, reach_seconds: float, seconds: float) -> list[str] | None:
+    def targets(
+        self, address: str, port: int, initiator: str, reach_seconds: float, seconds: float
+    ) -> list[str] | None:
         """Names of the iSCSI targets that are offered there to `initiator`; None: nobody answers."""
         try:
             return discovery.targets(address, port, initiator, reach_seconds, seconds)
@@ -56,8 +64,6 @@ class System:
             return None
         except discovery.NoAnswer as error:
             raise StepFailed(f"{address}:{port} does not say which iSCSI targets it offers: {error}") from None
-
-    # ---- files ------------------------------------------------------------------------------------------------------
 
     def path(self, name: str) -> Path:
         return self.root / name.lstrip("/")

@@ -49,7 +49,10 @@ class ArmedWatchdog:
 
     @property
     def feed_every_ns(self) -> int:
-        return disk_timing.feed_ms(self._watchdog.timeout_ms if self._watchdog is not None else self._longest_ms) * MILLISECOND
+        return (
+            disk_timing.feed_ms(self._watchdog.timeout_ms if self._watchdog is not None else self._longest_ms)
+            * MILLISECOND
+        )
 
     def take(self, watchdog: Watchdog, fed_at: int) -> None:
         self._watchdog, self._fed_at = watchdog, fed_at
@@ -103,7 +106,9 @@ class ArmedWatchdog:
         if watchdog is None:
             return
         if watchdog.stays:
-            self._log.write("critical", "watchdog-strikes", {"device": watchdog.name, "timeout_ms": str(watchdog.timeout_ms)})
+            self._log.write(
+                "critical", "watchdog-strikes", {"device": watchdog.name, "timeout_ms": str(watchdog.timeout_ms)}
+            )
         try:
             watchdog.disarm()
         except OSError as error:
@@ -127,7 +132,9 @@ class ArmedWatchdog:
 
     def _on_error(self, error: OSError, now: int) -> None:
         self._report_problem("critical", f"{self.name}: {error.strerror or error}")
-        if isinstance(error, ConnectionError):  # a simulated one that has gone; the kernel's stays, armed, and is fed again
+        if isinstance(
+            error, ConnectionError
+        ):  # a simulated one that has gone; the kernel's stays, armed, and is fed again
             self._watchdog, self._open_at = None, now + _OPEN_AGAIN_NS
             self._stamp.stamp(now, 0)
 

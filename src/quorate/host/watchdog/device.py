@@ -87,7 +87,9 @@ class KernelWatchdog:
             self._descriptor = os.open(path, os.O_WRONLY | os.O_CLOEXEC)
         except OSError as error:
             remedy = (
-                "another program has it; stop that one" if error.errno == errno.EBUSY else "load its driver (modprobe softdog)"
+                "another program has it; stop that one"
+                if error.errno == errno.EBUSY
+                else "load its driver (modprobe softdog)"
             )
             raise WatchdogError(f"{path}: cannot be opened: {error.strerror}; {remedy}") from None
         self._path = path
@@ -218,7 +220,6 @@ def open_watchdog(path: Path, timeout_ms: int) -> Watchdog:
     return KernelWatchdog(path, timeout_ms, _driver(found.st_rdev))
 
 
-# ---- handing over ----------------------------------------------------------------------------------------------------
 # One feeder hands its armed watchdog to the next: the open descriptor goes over a socket, so the watchdog is never closed.
 # The next one listens. The former one sends the descriptor, and ends when it has heard that it has arrived. Where nobody answers it feeds
 # on; then both may do so until the supervisor ends one of them.

@@ -64,7 +64,9 @@ class Watched(msgspec.Struct):
 class Feeder:
     """Keeps the node's promise. Call `turn(now)`, and again after `pause_ns(now)`; `close` disarms the watchdog."""
 
-    def __init__(self, device: Path | None, timeout_ms: int, watched: list[Watched], where: places.Places, log: Log, now: int) -> None:
+    def __init__(
+        self, device: Path | None, timeout_ms: int, watched: list[Watched], where: places.Places, log: Log, now: int
+    ) -> None:
         table(LANGUAGES[0], "watchdog")  # when a disk hangs, no file can be read
         self._watchdog = ArmedWatchdog(device, timeout_ms, StampWriter(watchdog_stamp_of(where.run), 0), log)
         self._watched = watched
@@ -109,7 +111,9 @@ class Feeder:
             self._enforce(terms, is_healthy, now)
         verdict, age_ms = enforcer.verdict(now), (now - enforcer.renewed_at) // MILLISECOND
         if verdict is Verdict.SELF_FENCE:
-            return self._report_end("keep-lapsed", {"age_ms": str(age_ms), "off_ms": str(enforcer.report.enforced.off_ms)})
+            return self._report_end(
+                "keep-lapsed", {"age_ms": str(age_ms), "off_ms": str(enforcer.report.enforced.off_ms)}
+            )
         if self.is_orphaned:
             return False
         self._watchdog.turn(now, feeds=verdict is Verdict.FEED and is_healthy)
@@ -153,7 +157,9 @@ class Feeder:
         if self.is_armed and silent != self._silent and (not silent or now - self._silent_since >= _WAKING_NS):
             self._silent = silent
             if silent:
-                self._log.write("critical", "watchdog-starves", {"names": silent, "timeout_ms": str(self._watchdog.reset_ms)})
+                self._log.write(
+                    "critical", "watchdog-starves", {"names": silent, "timeout_ms": str(self._watchdog.reset_ms)}
+                )
             else:
                 self._log.write("notice", "watchdog-fed", {"device": self._watchdog.name})
         return not silent
@@ -162,9 +168,16 @@ class Feeder:
         """Log when half of the promised time has passed without a renewal. The log may hang on a disk, so nobody waits for it."""
         deadline = self._enforcer.deadline
         left_ms = 0 if deadline is None else (deadline - now) // MILLISECOND
-        was_late, self._is_late = self._is_late, deadline is not None and 2 * left_ms < self._enforcer.report.enforced.off_ms
+        was_late, self._is_late = (
+            self._is_late,
+            deadline is not None and 2 * left_ms < self._enforcer.report.enforced.off_ms,
+        )
         if self._is_late and not was_late:
-            at_once(functools.partial(self._log.write, "warning", "renewal-late", {"age_ms": str(age_ms), "left_ms": str(left_ms)}))
+            at_once(
+                functools.partial(
+                    self._log.write, "warning", "renewal-late", {"age_ms": str(age_ms), "left_ms": str(left_ms)}
+                )
+            )
         elif was_late and not self._is_late:
             at_once(functools.partial(self._log.write, "notice", "renewal-back", {}))
 

@@ -32,7 +32,13 @@ def general_name(text: str) -> x509.GeneralName:
 
 
 def make(
-    subject: str, days: int, now: int, *, names: Sequence[str] = (), signs_others: bool = False, signed_by: KeyPair | None = None
+    subject: str,
+    days: int,
+    now: int,
+    *,
+    names: Sequence[str] = (),
+    signs_others: bool = False,
+    signed_by: KeyPair | None = None,
 ) -> KeyPair:
     """Make a certificate and its key. `names`: host names and addresses of a server; none for an authority. `signed_by` None: by itself.
     Raises `ValueError`."""
@@ -44,16 +50,22 @@ def make(
     signer = secret if signed_by is None else load_pem_private_key(signed_by.key.encode(), None)
     assert isinstance(signer, ec.EllipticCurvePrivateKey)
     builder = (
-        x509.CertificateBuilder().subject_name(title).issuer_name(title if authority is None else authority.subject).public_key(public)
+        x509.CertificateBuilder()
+        .subject_name(title)
+        .issuer_name(title if authority is None else authority.subject)
+        .public_key(public)
         .serial_number(x509.random_serial_number())
-        .not_valid_before(begin).not_valid_after(begin + datetime.timedelta(days=days))
+        .not_valid_before(begin)
+        .not_valid_after(begin + datetime.timedelta(days=days))
         .add_extension(x509.BasicConstraints(ca=signs_others, path_length=0 if signs_others else None), critical=True)
         .add_extension(_usage(signs_others), critical=True)
         .add_extension(x509.SubjectKeyIdentifier.from_public_key(public), critical=False)
         .add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.public_key()), critical=False)
-    )  # fmt: skip
+    )
     if names:
-        builder = builder.add_extension(x509.SubjectAlternativeName([general_name(each) for each in names]), critical=False)
+        builder = builder.add_extension(
+            x509.SubjectAlternativeName([general_name(each) for each in names]), critical=False
+        )
         builder = builder.add_extension(x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH]), critical=False)
     made = builder.sign(signer, hashes.SHA256())
     return KeyPair(
@@ -64,16 +76,25 @@ def make(
 
 def _usage(signs_others: bool) -> x509.KeyUsage:
     return x509.KeyUsage(
-        digital_signature=True, key_cert_sign=signs_others, content_commitment=False, key_encipherment=False, data_encipherment=False,
-        key_agreement=False, crl_sign=False, encipher_only=False, decipher_only=False,
-    )  # fmt: skip
+        digital_signature=True,
+        key_cert_sign=signs_others,
+        content_commitment=False,
+        key_encipherment=False,
+        data_encipherment=False,
+        key_agreement=False,
+        crl_sign=False,
+        encipher_only=False,
+        decipher_only=False,
+    )
 
 
 def is_due(certificate: str, now: int, *, left_days: int, names: Sequence[str] = (), authority: str = "") -> bool:
     """Whether another has to take its place: it ends soon, names others, or another authority signed it."""
     try:
         found = x509.load_pem_x509_certificate(certificate.encode())
-        if names and set(found.extensions.get_extension_for_class(x509.SubjectAlternativeName).value) != set(map(general_name, names)):
+        if names and set(found.extensions.get_extension_for_class(x509.SubjectAlternativeName).value) != set(
+            map(general_name, names)
+        ):
             return True
         if authority:
             found.verify_directly_issued_by(x509.load_pem_x509_certificate(authority.encode()))

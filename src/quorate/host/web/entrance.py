@@ -68,7 +68,10 @@ class Entrance(socket.socket):
         guests = self._present()
         strangers = Counter(guest.network for guest in guests if not guest.client)
         known = Counter(guest.client for guest in guests if guest.client)
-        if len(neighbours := [guest for guest in guests if guest.host == address[0] and not guest.client]) >= self.each_max:
+        if (
+            len(neighbours := [guest for guest in guests if guest.host == address[0] and not guest.client])
+            >= self.each_max
+        ):
             self._end_stranger(neighbours)
         elif len(guests) >= self.connections_max:
             if known and strangers.total() < max(1, self.connections_max // STRANGERS_PART):
@@ -104,7 +107,9 @@ class Entrance(socket.socket):
                 del self._guests[address]
 
     def _present(self) -> list[_Guest]:
-        self._guests = {address: guest for address, guest in self._guests.items() if guest.connection.fileno() >= 0}  # others are closed
+        self._guests = {
+            address: guest for address, guest in self._guests.items() if guest.connection.fileno() >= 0
+        }  # others are closed
         return list(self._guests.values())
 
     def _end_stranger(self, crowd: list[_Guest]) -> None:

@@ -10,8 +10,21 @@ from quorate.model.settings import SerialLink, Settings
 
 def names_of(chosen: Settings) -> tuple[str, ...]:
     """The first one is what links begin with. In lower case."""
-    own = [link.addresses[chosen.node] for link in chosen.links if not isinstance(link, SerialLink) and chosen.node in link.addresses]
-    found = [*chosen.console.names, *_listening(chosen), *own, chosen.node, os.uname().nodename, "localhost", "127.0.0.1", "::1"]
+    own = [
+        link.addresses[chosen.node]
+        for link in chosen.links
+        if not isinstance(link, SerialLink) and chosen.node in link.addresses
+    ]
+    found = [
+        *chosen.console.names,
+        *_listening(chosen),
+        *own,
+        chosen.node,
+        os.uname().nodename,
+        "localhost",
+        "127.0.0.1",
+        "::1",
+    ]
     return tuple(dict.fromkeys(name.lower() for name in found if name.isascii() and "_" not in name))
 
 

@@ -21,7 +21,6 @@ from .entrance import Entrance, offer
 from .entrance import bind as bind
 from .entrance import let_in as let_in
 
-# ---- bounds of a connection ------------------------------------------------------------------------------------------
 # What a stranger may make a server hold for one connection: the head of a request is bounded in bytes and in time.
 # A head that a proxy before us could read in another way than we do is refused (RFC 9112, 3.2 and 11.2), most of them by the parser.
 
@@ -139,9 +138,6 @@ class BoundedProtocol(HttpToolsProtocol):
             self._timer = None
 
 
-# ---- the server ------------------------------------------------------------------------------------------------------
-
-
 KEEP_ALIVE_SECONDS = 60
 END_SECONDS = 5
 TICKS_PER_SECOND = 10  # uvicorn's
@@ -151,7 +147,9 @@ class Server(uvicorn.Server):
     """A web server that takes up renewed certificates. `files`: certificate and key, whose renewal is noticed. `complain`: told why renewed
     ones cannot be used. `checks_time`: of them."""
 
-    def __init__(self, config: uvicorn.Config, files: tuple[str, str], complain: Callable[[str], None], *, checks_time: bool) -> None:
+    def __init__(
+        self, config: uvicorn.Config, files: tuple[str, str], complain: Callable[[str], None], *, checks_time: bool
+    ) -> None:
         super().__init__(config)
         self._files = files
         self._complain = complain
@@ -190,15 +188,28 @@ class Server(uvicorn.Server):
 
 def make_server(
     application: Any,  # noqa: ANN401 - an ASGI application, for which uvicorn has no type that others share
-    context: ssl.SSLContext | None = None, files: tuple[str, str] = ("", ""), complain: Callable[[str], None] = lambda text: None,
-    *, checks_time: bool = True,
-) -> Server:  # fmt: skip
+    context: ssl.SSLContext | None = None,
+    files: tuple[str, str] = ("", ""),
+    complain: Callable[[str], None] = lambda text: None,
+    *,
+    checks_time: bool = True,
+) -> Server:
     """Make a server for an application. Without a context: plain HTTP."""
     chosen = uvicorn.Config(
-        application, loop="asyncio", http=BoundedProtocol, ws="none", interface="asgi3", lifespan="off", access_log=False, log_config=None,
-        log_level="error", proxy_headers=False, server_header=False,
-        timeout_keep_alive=KEEP_ALIVE_SECONDS, timeout_graceful_shutdown=END_SECONDS,
-    )  # fmt: skip
+        application,
+        loop="asyncio",
+        http=BoundedProtocol,
+        ws="none",
+        interface="asgi3",
+        lifespan="off",
+        access_log=False,
+        log_config=None,
+        log_level="error",
+        proxy_headers=False,
+        server_header=False,
+        timeout_keep_alive=KEEP_ALIVE_SECONDS,
+        timeout_graceful_shutdown=END_SECONDS,
+    )
     chosen.load()
     chosen.ssl = context  # made by the caller, so that its mistakes are told in our words
     chosen.loaded = True

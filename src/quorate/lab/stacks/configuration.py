@@ -111,7 +111,12 @@ def server() -> str:
 def plain_server() -> str:
     """A web server that is there wherever Python and the resource agents are."""
     options = "-m http.server 80 --directory /var/lib/web"
-    given = {"binfile": "/usr/bin/python3", "cmdline_options": options, "errlogfile": "/dev/null", "logfile": "/dev/null"}
+    given = {
+        "binfile": "/usr/bin/python3",
+        "cmdline_options": options,
+        "errlogfile": "/dev/null",
+        "logfile": "/dev/null",
+    }
     return primitive("server", "ocf:heartbeat:anything", given, [("monitor", "10s", "30s"), ("start", "0s", "40s")])
 
 

@@ -42,18 +42,33 @@ class QuorateStack(Stack):
         return None
 
     def plan(
-        self, nodes: Sequence[str], *, token_ms: int = 1000, heartbeat_networks: Sequence[str] = ("net0", "net1"),
-        networks: Sequence[str] = ("net0", "net1"), cables: Sequence[Cable] = (), two_node: bool = False,
-        observe: Sequence[str] = (), files: dict[str, tuple[str, int]] | None = None, as_real: bool = False,
-    ) -> Plan:  # fmt: skip
+        self,
+        nodes: Sequence[str],
+        *,
+        token_ms: int = 1000,
+        heartbeat_networks: Sequence[str] = ("net0", "net1"),
+        networks: Sequence[str] = ("net0", "net1"),
+        cables: Sequence[Cable] = (),
+        two_node: bool = False,
+        observe: Sequence[str] = (),
+        files: dict[str, tuple[str, int]] | None = None,
+        as_real: bool = False,
+    ) -> Plan:
         """The plan of a laboratory that runs this stack. `as_real`: with the settings that `quorate init` would write, a system log and a
         systemctl. Without, a node that boots alone starts services, which most tests want."""
         empty = Plan(nodes=tuple(nodes), networks=tuple(networks))
         lines = [
-            'cluster = "laboratory"', 'node = "{node}"', 'key_file = "/etc/quorate/authkey"', 'engine = "heartbeat"',
-            f"token_ms = {token_ms}", 'state_dir = "/var/lib/quorate"', 'run_dir = "/run/quorate"', "[quorum]",
-            f"two_node = {str(two_node).lower()}", *(() if as_real else ("wait_for_all = false",)),
-        ]  # fmt: skip
+            'cluster = "laboratory"',
+            'node = "{node}"',
+            'key_file = "/etc/quorate/authkey"',
+            'engine = "heartbeat"',
+            f"token_ms = {token_ms}",
+            'state_dir = "/var/lib/quorate"',
+            'run_dir = "/run/quorate"',
+            "[quorum]",
+            f"two_node = {str(two_node).lower()}",
+            *(() if as_real else ("wait_for_all = false",)),
+        ]
         for number, node in enumerate(nodes, 1):
             lines += ["[[nodes]]", f'name = "{node}"', f"id = {number}"]
         for number, network in enumerate(heartbeat_networks):
@@ -101,7 +116,8 @@ class QuorateStack(Stack):
             environment=environment,
             # Agents call some commands by the absolute path of the distribution.
             sbin={
-                "fence_laboratory": FENCE_AGENT, **{name: f"{BIN}/{name}" for name in commands},
+                "fence_laboratory": FENCE_AGENT,
+                **{name: f"{BIN}/{name}" for name in commands},
                 **({"systemctl": SYSTEMCTL} if as_real else {}),
             },
         )
@@ -119,14 +135,11 @@ def new_key() -> str:
     with tempfile.TemporaryDirectory() as place:
         done = subprocess.run(
             [f"{BIN}/quorate", "keygen", f"{place}/authkey"], capture_output=True, text=True, check=False
-        )  # fmt: skip
+        )
         if done.returncode:
             raise StackError(f"quorate keygen: {done.stderr.strip()}")
         with open(f"{place}/authkey") as file:
             return file.read()
-
-
-# ---- with Corosync ---------------------------------------------------------------------------------------------------
 
 
 COROSYNC_LOG = "/var/log/corosync.log"
@@ -142,16 +155,30 @@ class QuorateCorosyncStack(QuorateStack):
         return super().missing()
 
     def plan(
-        self, nodes: Sequence[str], *, token_ms: int = 1000, heartbeat_networks: Sequence[str] = ("net0", "net1"),
-        networks: Sequence[str] = ("net0", "net1"), cables: Sequence[Cable] = (), two_node: bool = False,
-        observe: Sequence[str] = (), files: dict[str, tuple[str, int]] | None = None, as_real: bool = False,
-    ) -> Plan:  # fmt: skip
+        self,
+        nodes: Sequence[str],
+        *,
+        token_ms: int = 1000,
+        heartbeat_networks: Sequence[str] = ("net0", "net1"),
+        networks: Sequence[str] = ("net0", "net1"),
+        cables: Sequence[Cable] = (),
+        two_node: bool = False,
+        observe: Sequence[str] = (),
+        files: dict[str, tuple[str, int]] | None = None,
+        as_real: bool = False,
+    ) -> Plan:
         if cables:
             raise StackError("Corosync has no serial links; plan it without cables")
         plan = super().plan(
-            nodes, token_ms=token_ms, heartbeat_networks=heartbeat_networks, networks=networks, two_node=two_node,
-            observe=observe, files=files, as_real=as_real,
-        )  # fmt: skip
+            nodes,
+            token_ms=token_ms,
+            heartbeat_networks=heartbeat_networks,
+            networks=networks,
+            two_node=two_node,
+            observe=observe,
+            files=files,
+            as_real=as_real,
+        )
         text, mode = plan.files["/etc/quorate/quorate.toml"]
         text = text.replace('engine = "heartbeat"', 'engine = "corosync"')
         settings = Settings.parse(text.replace("{node}", nodes[0]), "quorate.toml")

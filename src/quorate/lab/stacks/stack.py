@@ -35,15 +35,20 @@ class Stack(ABC):
 
     @abstractmethod
     def plan(
-        self, nodes: Sequence[str], *, token_ms: int = 1000, heartbeat_networks: Sequence[str] = ("net0", "net1"),
-        networks: Sequence[str] = ("net0", "net1"), cables: Sequence[Cable] = (), two_node: bool = False,
-        observe: Sequence[str] = (), files: dict[str, tuple[str, int]] | None = None,
-    ) -> Plan: ...  # fmt: skip
+        self,
+        nodes: Sequence[str],
+        *,
+        token_ms: int = 1000,
+        heartbeat_networks: Sequence[str] = ("net0", "net1"),
+        networks: Sequence[str] = ("net0", "net1"),
+        cables: Sequence[Cable] = (),
+        two_node: bool = False,
+        observe: Sequence[str] = (),
+        files: dict[str, tuple[str, int]] | None = None,
+    ) -> Plan: ...
 
     @abstractmethod
     def logs(self, lab: Laboratory, node: str) -> str: ...
-
-    # ---- commands, the same for all -------------------------------------------------------------------------------
 
     def configure(self, lab: Laboratory, node: str, configuration: Configuration) -> None:
         xml = f"<configuration>{''.join(configuration.sections().values())}</configuration>"

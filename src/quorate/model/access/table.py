@@ -37,9 +37,13 @@ MANAGER = Listener(
         "AttributeQuery": _restricted("read a transient node attribute", Share.READABLE),
         "CibChange": _restricted("change the configuration or the status section", Share.WRITABLE),
         "ClearHistory": _restricted("delete failures and the history of resources (cleanup, refresh)", Share.WRITABLE),
-        "Fate": _restricted("ask for the result of an earlier request; this needs the secret id of the request", Share.ALL),
+        "Fate": _restricted(
+            "ask for the result of an earlier request; this needs the secret id of the request", Share.ALL
+        ),
         "WaitIdle": _restricted("wait until the cluster has nothing left to do", Share.ALL),
-        "AnswerGiven": _restricted("give the signed answer to an alert; the signature is checked, not the user", Share.ALL),
+        "AnswerGiven": _restricted(
+            "give the signed answer to an alert; the signature is checked, not the user", Share.ALL
+        ),
         "AnswerQuery": _restricted("see what a signed answer to an alert says", Share.ALL),
         "AttributeSet": Rule("set or delete a transient node attribute", _MEMBERS),
         "ResourceFail": Rule("report that a resource has failed", _MEMBERS),
@@ -174,7 +178,9 @@ LOGIN = Listener(
     address="`door.sock`",
     files=("peer_requests/service.py",),
     limits={CONNECTIONS: Limit(root=32, each=32, others=256)},
-    requests={"Open": _restricted("get a link for oneself (`quorate console open`); root may name any user", Share.ALL)},
+    requests={
+        "Open": _restricted("get a link for oneself (`quorate console open`); root may name any user", Share.ALL)
+    },
 )
 
 CONSOLE_BACKEND = Listener(
@@ -222,7 +228,9 @@ TOOLS = Listener(
     address="a socket in the run directory",
     files=("tools/server.py",),
     limits={CONNECTIONS: Limit(root=64)},
-    requests={"ClientCall": Rule("run a command in the server; the commands of other users run in their own processes", _ROOT)},
+    requests={
+        "ClientCall": Rule("run a command in the server; the commands of other users run in their own processes", _ROOT)
+    },
 )
 
 SCHEDULER = Listener(
@@ -282,7 +290,9 @@ CONSOLE = Listener(
         "/api/v1/nodes/{node}": Rule("one node", _AUTHENTICATED),
         "/api/v1/resources": Rule("the resources, each with the resources inside it", _AUTHENTICATED),
         "/api/v1/resources/{resource}": Rule("one resource", _AUTHENTICATED),
-        "/api/v1/resources/{resource}/why": Rule("why a resource runs where it does, and what would move it", _AUTHENTICATED),
+        "/api/v1/resources/{resource}/why": Rule(
+            "why a resource runs where it does, and what would move it", _AUTHENTICATED
+        ),
         "/api/v1/links": Rule("the heartbeat links of the node that answers", _AUTHENTICATED),
         "/api/v1/arbiters": Rule("the arbiters and their last answers", _AUTHENTICATED),
         "/api/v1/fencing": Rule("the history of fencing, the newest first", _AUTHENTICATED),
@@ -290,12 +300,18 @@ CONSOLE = Listener(
         "/api/v1/incidents": Rule("what went wrong in the last days, the newest first", _AUTHENTICATED),
         "/api/v1/incidents/{incident}": Rule("one incident as a time line", _AUTHENTICATED),
         "/api/v1/configuration": Rule("the CIB without the values of secrets, as XML or JSON", _AUTHENTICATED),
-        "/api/v1/nodes/{node}/standby": Rule("put a node into standby, so that its services move away, or end this", _AUTHENTICATED),
+        "/api/v1/nodes/{node}/standby": Rule(
+            "put a node into standby, so that its services move away, or end this", _AUTHENTICATED
+        ),
         "/api/v1/nodes/{node}/maintenance": Rule("begin or end the maintenance of a node", _AUTHENTICATED),
         "/api/v1/nodes/{node}/fence": Rule("switch a node off, or restart it", _AUTHENTICATED),
         "/api/v1/nodes/{node}/confirm": Rule("confirm that a node is off", _AUTHENTICATED),
-        "/api/v1/resources/{resource}/move": Rule("move a resource to a node, or away from its present node", _AUTHENTICATED),
-        "/api/v1/resources/{resource}/clear": Rule("delete the constraints that earlier moves have left", _AUTHENTICATED),
+        "/api/v1/resources/{resource}/move": Rule(
+            "move a resource to a node, or away from its present node", _AUTHENTICATED
+        ),
+        "/api/v1/resources/{resource}/clear": Rule(
+            "delete the constraints that earlier moves have left", _AUTHENTICATED
+        ),
         "/api/v1/resources/{resource}/cleanup": Rule("clean up the failures of a resource", _AUTHENTICATED),
         "/api/v1/resources/{resource}/maintenance": Rule("begin or end the maintenance of a resource", _AUTHENTICATED),
         "/api/v1/resources/{resource}/run": Rule("start a resource, or stop it", _AUTHENTICATED),
@@ -306,7 +322,9 @@ CONSOLE = Listener(
         "/api/v1/changes/{change}": Rule("read or delete a staged change", _AUTHENTICATED),
         "/api/v1/changes/{change}/effects": Rule("what a staged change would do now", _AUTHENTICATED),
         "/api/v1/changes/{change}/commit": Rule("carry out a staged change", _AUTHENTICATED),
-        "/api/v1/changes/{change}/proof": Rule("simulate every single fault with a staged change, and compare", _AUTHENTICATED),
+        "/api/v1/changes/{change}/proof": Rule(
+            "simulate every single fault with a staged change, and compare", _AUTHENTICATED
+        ),
         "/api/v1/proofs": Rule("simulate every single fault, or read the results", _AUTHENTICATED),
     },
 )

@@ -134,9 +134,15 @@ def parse_metadata(data: bytes, agent: str = "") -> Metadata:
     if start < 0:
         raise _error(agent, say("agents.none"))
     parser = etree.XMLParser(
-        resolve_entities=False, no_network=True, load_dtd=False, dtd_validation=False, huge_tree=False, recover=False,
-        remove_comments=True, remove_pis=True,
-    )  # fmt: skip
+        resolve_entities=False,
+        no_network=True,
+        load_dtd=False,
+        dtd_validation=False,
+        huge_tree=False,
+        recover=False,
+        remove_comments=True,
+        remove_pis=True,
+    )
     try:
         root = etree.fromstring(data[start:].rstrip(b"\0 \r\n\t"), parser)
     except (etree.XMLSyntaxError, ValueError, LookupError) as error:
@@ -157,7 +163,9 @@ def parse_metadata(data: bytes, agent: str = "") -> Metadata:
 
 def _error(agent: str, what: Sentence, line: int | None = None) -> AgentError:
     place = ReportPlace(file=agent or None, line=line)
-    return AgentError(Flaw(code="agent-metadata", what=what, exit_code=ExitCode.DATAERR, place=place, remedy=say("agents.run-it")))
+    return AgentError(
+        Flaw(code="agent-metadata", what=what, exit_code=ExitCode.DATAERR, place=place, remedy=say("agents.run-it"))
+    )
 
 
 def _text(element: etree._Element | None) -> str:
@@ -226,7 +234,6 @@ def _action(element: etree._Element) -> AgentAction:
     )
 
 
-# ---- error output ----------------------------------------------------------------------------------------------------
 # What an agent wrote to standard error and to its log, for people: as lines for a log, and as the few words that a status has room for.
 # Decided here: which lines can be the cause of a failure, how much of them is shown, and how they are made safe for a terminal. Source:
 # what `ocf-shellfuncs` of resource-agents and the library of fence-agents (both 4.12) write.
@@ -312,7 +319,13 @@ def in_full(reason: Said, code: int | None, errors: str) -> Said:
         added = _most_telling([line for line in found if line not in before], room, may_cut=not added)
         parts += [added] if added else []
     words = [part for part in parts if isinstance(part, str)]
-    return "; ".join(words) if len(words) == len(parts) else parts[0] if len(parts) == 1 else say("reasons.several", reasons=tuple(parts))
+    return (
+        "; ".join(words)
+        if len(words) == len(parts)
+        else parts[0]
+        if len(parts) == 1
+        else say("reasons.several", reasons=tuple(parts))
+    )
 
 
 def _most_telling(said: Sequence[str], room: int, *, may_cut: bool) -> str:

@@ -22,7 +22,9 @@ OCF_ROOT = "/usr/lib/ocf"
 INIT_DIRECTORY = "/etc/init.d"
 PLUGIN_DIRECTORY = "/usr/lib/stonith/plugins"  # fence agents of Heartbeat's kind: known by their names, never run
 NAME_CHARACTERS_MAX = 200  # the kernel allows 255; systemd adds a suffix
-NOT_FENCE_AGENTS = frozenset({"fence_ack_manual", "fence_check", "fence_kdump_send", "fence_node", "fence_tool", "fence_virtd"})
+NOT_FENCE_AGENTS = frozenset(
+    {"fence_ack_manual", "fence_check", "fence_kdump_send", "fence_node", "fence_tool", "fence_virtd"}
+)
 _name = lazy_pattern(r"[A-Za-z0-9_][A-Za-z0-9_.@+-]*")
 _fence_name = lazy_pattern(r"fence_[A-Za-z0-9_.+-]+")
 _unit_name = lazy_pattern(r"[A-Za-z0-9:_\\@-][A-Za-z0-9:_.\\@-]*")
@@ -66,7 +68,9 @@ def folders_of(folders: Folders, agent_class: str, provider: str | None = None) 
     return ()
 
 
-def program(folders: Folders, agent_class: str, provider: str | None, name: str, is_there: Callable[[str], bool]) -> str:
+def program(
+    folders: Folders, agent_class: str, provider: str | None, name: str, is_there: Callable[[str], bool]
+) -> str:
     """The path. `is_there`: whether a path is that of a program. Raises NoSuchAgent."""
     called = f"ocf:{provider}:{name}" if agent_class == "ocf" else f"{agent_class}:{name}"
     places = folders_of(folders, agent_class, provider)
@@ -76,7 +80,9 @@ def program(folders: Folders, agent_class: str, provider: str | None, name: str,
     if (found := next((path for each in places if is_there(path := f"{each}/{name}")), None)) is not None:
         return found
     file = f"{provider}/{name}" if agent_class == "ocf" else name
-    raise NoSuchAgent(say("reasons.agent-not-found", agent=called, file=file, folders=folders.ocf if agent_class == "ocf" else places))
+    raise NoSuchAgent(
+        say("reasons.agent-not-found", agent=called, file=file, folders=folders.ocf if agent_class == "ocf" else places)
+    )
 
 
 def plugin(name: str) -> str | None:
@@ -85,14 +91,21 @@ def plugin(name: str) -> str | None:
     return f"{PLUGIN_DIRECTORY}/{name}" if len(parts) <= 2 and all(is_name("ocf", part) for part in parts) else None
 
 
-# ---- units of systemd ------------------------------------------------------------------------------------------------
 # Names and places of systemd's unit files, for units that are resources.
 
 UNIT_DIRECTORIES = (  # systemd.unit(5), "Unit File Load Path": the first file of a name counts
-    "/etc/systemd/system.control", "/run/systemd/system.control", "/run/systemd/transient", "/run/systemd/generator.early",
-    "/etc/systemd/system", "/run/systemd/system", "/run/systemd/generator", "/usr/local/lib/systemd/system", "/usr/lib/systemd/system",
-    "/lib/systemd/system", "/run/systemd/generator.late",
-)  # fmt: skip
+    "/etc/systemd/system.control",
+    "/run/systemd/system.control",
+    "/run/systemd/transient",
+    "/run/systemd/generator.early",
+    "/etc/systemd/system",
+    "/run/systemd/system",
+    "/run/systemd/generator",
+    "/usr/local/lib/systemd/system",
+    "/usr/lib/systemd/system",
+    "/lib/systemd/system",
+    "/run/systemd/generator.late",
+)
 SERVICE = ".service"
 SUFFIXES = (SERVICE, ".socket", ".mount", ".timer", ".path", ".target", ".device", ".swap", ".slice", ".automount")
 LISTED_UNITS = (SERVICE, ".socket", ".mount", ".timer", ".path")  # those that people run as resources
@@ -110,7 +123,6 @@ def unit_file_names(agent: str) -> tuple[str, ...]:
     return (name, f"{stem}@.{rest.rpartition('.')[2]}") if at else (name,)
 
 
-# ---- variables that choose code --------------------------------------------------------------------------------------
 # Variables of a program's environment that nobody may name who only writes values into the configuration.
 # They decide which code runs before a program's own first line: libraries that the dynamic loader takes along, files that a shell or an
 # interpreter reads first, the places where it looks for modules and programs. Whoever sets one needs no other right. What has a prefix of
@@ -119,19 +131,57 @@ def unit_file_names(agent: str) -> tuple[str, ...]:
 # choose no code; sudo's list of what it removes (env_reset, env_delete); the manuals of the interpreters.
 
 _BEGINNINGS = (
-    "LD_", "GLIBC_TUNABLES", "MALLOC_",  # the loader, and what it hands to the C library
+    "LD_",
+    "GLIBC_TUNABLES",
+    "MALLOC_",  # the loader, and what it hands to the C library
     "BASH_FUNC_",  # a function of bash, which may have the name of any program
-    "PYTHON", "PERL5", "RUBYLIB", "RUBYOPT", "LUA_INIT", "LUA_PATH", "LUA_CPATH",
-)  # fmt: skip
-_NAMES = frozenset({
-    "GCONV_PATH", "GETCONF_DIR", "LOCPATH", "NLSPATH",  # the C library loads character sets, and takes formats from catalogues
-    "BASH_ENV", "ENV", "ZDOTDIR", "BASHOPTS", "SHELLOPTS", "PS4", "IFS", "CDPATH", "GLOBIGNORE", "FPATH",
-    "PATH",  # which program a name means
-    "HOME",  # Python, Ruby and others load modules from there
-    "PERLLIB", "PERLIO", "PERLIO_DEBUG", "GEM_HOME", "GEM_PATH", "NODE_OPTIONS", "NODE_PATH", "PHPRC", "PHP_INI_SCAN_DIR",
-    "CLASSPATH", "JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "_JAVA_OPTIONS", "TCLLIBPATH", "AWKPATH", "AWKLIBPATH",
-    "OPENSSL_CONF", "OPENSSL_ENGINES", "OPENSSL_MODULES",  # libssl loads what they name
-})  # fmt: skip
+    "PYTHON",
+    "PERL5",
+    "RUBYLIB",
+    "RUBYOPT",
+    "LUA_INIT",
+    "LUA_PATH",
+    "LUA_CPATH",
+)
+_NAMES = frozenset(
+    {
+        "GCONV_PATH",
+        "GETCONF_DIR",
+        "LOCPATH",
+        "NLSPATH",  # the C library loads character sets, and takes formats from catalogues
+        "BASH_ENV",
+        "ENV",
+        "ZDOTDIR",
+        "BASHOPTS",
+        "SHELLOPTS",
+        "PS4",
+        "IFS",
+        "CDPATH",
+        "GLOBIGNORE",
+        "FPATH",
+        "PATH",  # which program a name means
+        "HOME",  # Python, Ruby and others load modules from there
+        "PERLLIB",
+        "PERLIO",
+        "PERLIO_DEBUG",
+        "GEM_HOME",
+        "GEM_PATH",
+        "NODE_OPTIONS",
+        "NODE_PATH",
+        "PHPRC",
+        "PHP_INI_SCAN_DIR",
+        "CLASSPATH",
+        "JAVA_TOOL_OPTIONS",
+        "JDK_JAVA_OPTIONS",
+        "_JAVA_OPTIONS",
+        "TCLLIBPATH",
+        "AWKPATH",
+        "AWKLIBPATH",
+        "OPENSSL_CONF",
+        "OPENSSL_ENGINES",
+        "OPENSSL_MODULES",  # libssl loads what they name
+    }
+)
 
 
 def chooses_code(name: str) -> bool:

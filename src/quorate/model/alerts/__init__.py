@@ -49,9 +49,6 @@ OWN_KINDS = {
 _WORDS = lazy_pattern(r"[\s,]+")
 
 
-# ---- the configuration ----------------------------------------------------------------------------------------------
-
-
 class Recipient(msgspec.Struct, frozen=True, kw_only=True):
     """One call of an agent for each event. `value` None: the alert has no recipients, its agent is called without one.
 
@@ -202,9 +199,6 @@ def _score(text: str | None) -> int:
         return 0
 
 
-# ---- events ---------------------------------------------------------------------------------------------------------
-
-
 class TakeoverQuestion(msgspec.Struct, frozen=True, kw_only=True):
     """What a person is asked: is what the lost `target` served to be taken over? `until`: wall seconds at which it happens
     by itself; 0: never. `loss`: which loss of it is meant."""
@@ -235,9 +229,6 @@ class AlertEvent(msgspec.Struct, frozen=True, kw_only=True):
     fields: dict[str, str] = {}
     wall_us: int = 0
     question: TakeoverQuestion | None = None
-
-
-# ---- what is kept ---------------------------------------------------------------------------------------------------
 
 
 class Queued(msgspec.Struct, frozen=True, kw_only=True, tag="queued"):

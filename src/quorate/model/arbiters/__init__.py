@@ -54,9 +54,6 @@ def kinds(nature: Nature, quote: str = "") -> str:
     return f"{', '.join(names)} and {last}" if names else last
 
 
-# ---- the options of each kind -----------------------------------------------------------------------------------------
-
-
 class Form(enum.Enum):
     """What the text of an option must be; the words stand in the reference."""
 
@@ -93,7 +90,11 @@ KIND_OPTIONS: dict[str, tuple[KindOption, ...]] = {
     "lock": (
         KindOption(name="url", form=Form.URL, required=True, text="Address of the lock service."),
         KindOption(name="name", form=Form.TEXT, text="Name of the lock. Empty: the cluster's name."),
-        KindOption(name="server_ca", form=Form.PATH, text="For https: CA certificate that checks the lock service. Empty: the system's."),
+        KindOption(
+            name="server_ca",
+            form=Form.PATH,
+            text="For https: CA certificate that checks the lock service. Empty: the system's.",
+        ),
         KindOption(
             name="token_file",
             form=Form.PATH,
@@ -117,7 +118,11 @@ KIND_OPTIONS: dict[str, tuple[KindOption, ...]] = {
     ),
     "witness": (
         KindOption(name="url", form=Form.URL, required=True, text="Address of the witness."),
-        KindOption(name="server_ca", form=Form.PATH, text="For https: CA certificate that checks the witness. Empty: the system's."),
+        KindOption(
+            name="server_ca",
+            form=Form.PATH,
+            text="For https: CA certificate that checks the witness. Empty: the system's.",
+        ),
         KindOption(
             name="token_file",
             form=Form.PATH,
@@ -145,7 +150,14 @@ KIND_OPTIONS: dict[str, tuple[KindOption, ...]] = {
             values=("icmp", "arp", "either"),
             text="How quorate checks the addresses. For IPv6, `arp` means Neighbour Discovery.",
         ),
-        KindOption(name="need", form=Form.NUMBER, default="1", minimum=1, maximum=16, text="How many of the addresses must answer."),
+        KindOption(
+            name="need",
+            form=Form.NUMBER,
+            default="1",
+            minimum=1,
+            maximum=16,
+            text="How many of the addresses must answer.",
+        ),
         KindOption(name="interface", form=Form.TEXT, text="Send the requests through this interface only."),
         REBOOT,
     ),
@@ -156,7 +168,12 @@ KIND_OPTIONS: dict[str, tuple[KindOption, ...]] = {
             required=True,
             text="The program and its arguments. It runs without a shell. Exit code 0 means: no objection.",
         ),
-        KindOption(name="clear", form=Form.TEXT, default="0", text="Exit codes that mean: no objection. Separated by spaces or commas."),
+        KindOption(
+            name="clear",
+            form=Form.TEXT,
+            default="0",
+            text="Exit codes that mean: no objection. Separated by spaces or commas.",
+        ),
         REBOOT,
     ),
     "delay": (
@@ -228,7 +245,9 @@ def _wrong_form(option: KindOption, value: str) -> Sentence | None:
             if not (value.isascii() and value.isdecimal() and len(value) < 12):
                 return say("mistakes.no-number", value=shown)
             fits = option.minimum <= int(value) <= option.maximum
-            return None if fits else say("mistakes.out-of-bounds", value=value, least=option.minimum, most=option.maximum)
+            return (
+                None if fits else say("mistakes.out-of-bounds", value=value, least=option.minimum, most=option.maximum)
+            )
         case Form.SWITCH:
             return None if value in ("true", "false") else say("mistakes.no-switch", value=shown)
         case Form.WORDS:
@@ -237,10 +256,11 @@ def _wrong_form(option: KindOption, value: str) -> Sentence | None:
             return None
 
 
-# ---- the arbiters -------------------------------------------------------------------------------------------------------
-
-
-_PLACES = {"lock": ("url", "name"), "disk": ("device",), "witness": ("url",)}  # options that say which third party it is
+_PLACES = {
+    "lock": ("url", "name"),
+    "disk": ("device",),
+    "witness": ("url",),
+}  # options that say which third party it is
 
 
 class Arbiter(msgspec.Struct, frozen=True, kw_only=True):
@@ -284,7 +304,9 @@ class Arbiter(msgspec.Struct, frozen=True, kw_only=True):
     def is_one_with(self, other: Arbiter) -> bool:
         """Whether both are one third party, by other times, votes or another token perhaps: then a grant to one is a grant to both."""
         places = _PLACES.get(self.kind)
-        mine, theirs = (each.options if places is None else {name: each.option(name) for name in places} for each in (self, other))
+        mine, theirs = (
+            each.options if places is None else {name: each.option(name) for name in places} for each in (self, other)
+        )
         return (self.kind, mine) == (other.kind, theirs)
 
     def is_as(self, other: Arbiter) -> bool:

@@ -68,9 +68,14 @@ def problems(plan: LeasePlan) -> list[tuple[Sentence, Sentence]]:
         needed = plan.interval_ms + plan.timeout_ms + plan.notice_ms + plan.stop_ms
         lease = -(-needed * PPM // (PPM - plan.drift_ppm))
         what = say(
-            "leases.too-short", lease_ms=plan.lease_ms, interval_ms=plan.interval_ms, timeout_ms=plan.timeout_ms, notice_ms=plan.notice_ms,
-            stop_ms=plan.stop_ms, needed_ms=needed,
-        )  # fmt: skip
+            "leases.too-short",
+            lease_ms=plan.lease_ms,
+            interval_ms=plan.interval_ms,
+            timeout_ms=plan.timeout_ms,
+            notice_ms=plan.notice_ms,
+            stop_ms=plan.stop_ms,
+            needed_ms=needed,
+        )
         found.append((what, say("leases.longer", lease_ms=lease)))
     elif plan.tries == 1:
         found.append((say("leases.one-renewal", lease_ms=plan.lease_ms), say("leases.longer-or-faster")))

@@ -65,7 +65,9 @@ class Permissions:
         self.attributes: dict[Element, dict[str, Access]] = {}
         for rule in rules:
             targets = _targets(cib, rule)
-            if targets is None and rule.kind is Access.DENY:  # what was to be hidden is not known: no grant counts, wherever it stands
+            if (
+                targets is None and rule.kind is Access.DENY
+            ):  # what was to be hidden is not known: no grant counts, wherever it stands
                 self.elements, self.attributes = {cib.root: Access.DENY}, {}
                 return
             by_id = rule.xpath is None and rule.tag is None and rule.kind is not Access.DENY
@@ -80,7 +82,9 @@ class Permissions:
             known = self.attributes.setdefault(element, {})
             known[rule.attribute] = max(rule.kind, known.get(rule.attribute, Access.NOTHING))
 
-    def access(self, element: Element, attribute: str | None = None, former: Mapping[Element, Element] | None = None) -> Access:
+    def access(
+        self, element: Element, attribute: str | None = None, former: Mapping[Element, Element] | None = None
+    ) -> Access:
         """What is allowed for an element, or for one of its attributes: the nearest word above it counts. `former`: the parents of
         elements that were taken out since."""
         if attribute is not None and (own := self.attributes.get(element, {}).get(attribute)) is not None:
@@ -96,7 +100,9 @@ class Permissions:
     def may_read(self, element: Element, attribute: str | None = None) -> bool:
         return self.access(element, attribute) in READABLE
 
-    def may_write(self, element: Element, attribute: str | None = None, former: Mapping[Element, Element] | None = None) -> bool:
+    def may_write(
+        self, element: Element, attribute: str | None = None, former: Mapping[Element, Element] | None = None
+    ) -> bool:
         return self.access(element, attribute, former) is Access.WRITE
 
 
@@ -117,7 +123,9 @@ def shown(cib: Cib, user: str | None, groups: Collection[str] = (), now: int = 0
         return
     assert user is not None
     with reduced(cib.root, Permissions(cib, permissions_of(cib, user, groups))) as top:
-        yield None if top is None else Cib(top)  # another one: nothing derived from the view is remembered of the document
+        yield (
+            None if top is None else Cib(top)
+        )  # another one: nothing derived from the view is remembered of the document
 
 
 def readable(cib: Cib, user: str | None, groups: Collection[str] = (), now: int = 0) -> Cib | None:
@@ -168,7 +176,6 @@ def _targets(cib: Cib, rule: AclRule) -> Iterable[Element] | None:
     return [] if rule.tag is None else list(cib.root.iter(rule.tag))
 
 
-# ---- the XPaths of permissions ---------------------------------------------------------------------------------------
 # The XPaths of access lists: every node evaluates them for each request and each change of a restricted user.
 # Decided here: which of them are evaluated. Their time must grow with the document and no faster, and every node must come to the same
 # result, so that a time limit is no way out. These are the quick searches of `paths`, whose tests may also have `not`, `!=`,
@@ -199,7 +206,11 @@ def is_evaluated(xpath: str) -> bool:
 def _branches(xpath: str) -> list[str]:
     """The searches that an XPath joins with `|`. Where they cannot be told apart, the result is one text that is no search."""
     branches = _BRANCH.findall(xpath)
-    return [each.strip() for each in branches] if "|".join(branches) == xpath and 0 < len(branches) <= BRANCHES_MAX else [""]
+    return (
+        [each.strip() for each in branches]
+        if "|".join(branches) == xpath and 0 < len(branches) <= BRANCHES_MAX
+        else [""]
+    )
 
 
 def not_evaluated(top: Element) -> Iterator[tuple[str, Sentence]]:
@@ -224,7 +235,6 @@ def objection(cib: Cib, xml: bytes | None) -> Said:
     return next((say("flaws.at", place=id, problem=text) for id, text in not_evaluated(top) if text not in known), "")
 
 
-# ---- what a user sees ------------------------------------------------------------------------------------------------
 # A document without what a user may not read: that is taken out, and put back when the view ends.
 # Only elements of which the access lists speak, and those above them, are looked at one by one. Below all others everything has one
 # right, and stays or goes as a whole. Nothing is copied: a copy of a large document takes longer than everything else that an answer

@@ -34,22 +34,35 @@ class ChangeChecker:
 
     __slots__ = ("_before", "_governs", "_groups", "_rules", "_switch", "_user", "_within")
 
-    def __init__(self, cib: Cib, user: str, groups: Collection[str] = (), within: Collection[AclRule] | None = None) -> None:
+    def __init__(
+        self, cib: Cib, user: str, groups: Collection[str] = (), within: Collection[AclRule] | None = None
+    ) -> None:
         self._user, self._groups, self._within = user, groups, within
         self._rules = permissions_of(cib, user, groups) if within is None else list(within)
         self._before = Permissions(cib, self._rules)
         lists = cib.section("acls")
-        self._governs = lists is not None and all(_writes_all_of(self._before, each) for each in lists.iter(etree.Element))
+        self._governs = lists is not None and all(
+            _writes_all_of(self._before, each) for each in lists.iter(etree.Element)
+        )
         self._switch = _switch(cib)
 
     def complaints(self, edit: Edit) -> list[Flaw]:
         """What the user may not do of what was done; none: all is allowed."""
         after = Permissions(edit.cib, self._rules, _Others(edit))
-        reports = [*self._removed(edit), *self._created(edit, after), *self._moved(edit, after), *self._modified(edit, after)]
+        reports = [
+            *self._removed(edit),
+            *self._created(edit, after),
+            *self._moved(edit, after),
+            *self._modified(edit, after),
+        ]
         return reports or self._widened(edit, after)
 
     def _removed(self, edit: Edit) -> list[Flaw]:
-        return [self._refusal("configuration.acl-delete", gone) for _, _, gone in edit.removed if not self._may_remove(edit, gone)]
+        return [
+            self._refusal("configuration.acl-delete", gone)
+            for _, _, gone in edit.removed
+            if not self._may_remove(edit, gone)
+        ]
 
     def _may_remove(self, edit: Edit, gone: Element) -> bool:
         if is_comment(gone):
@@ -99,7 +112,11 @@ class ChangeChecker:
     def _differing(self, after: Permissions) -> list[Element]:
         """Elements that the lists speak of otherwise than before; all that stands below follows them."""
         before = self._before
-        found = [each for each in {**before.elements, **after.elements} if before.elements.get(each) != after.elements.get(each)]
+        found = [
+            each
+            for each in {**before.elements, **after.elements}
+            if before.elements.get(each) != after.elements.get(each)
+        ]
         both = {**before.attributes, **after.attributes}
         return found + [each for each in both if before.attributes.get(each) != after.attributes.get(each)]
 
@@ -128,7 +145,9 @@ def _level(permissions: Permissions, element: Element, attribute: str | None) ->
 
 def _writes_all_of(permissions: Permissions, element: Element) -> bool:
     """Whether the user may write the element and each of its attributes."""
-    return permissions.may_write(element) and all(permissions.may_write(element, name) for name, _ in attributes_of(element))
+    return permissions.may_write(element) and all(
+        permissions.may_write(element, name) for name, _ in attributes_of(element)
+    )
 
 
 def may_remove(permissions: Permissions, element: Element) -> bool:
@@ -144,7 +163,9 @@ def _may_create(permissions: Permissions, element: Element) -> bool:
         return _writes_all_of(permissions, element) and all(_may_create(permissions, each) for each in inner)
     if not inner or set(element.attrib) - {"id"} or permissions.access(element) is Access.DENY:
         return False
-    return all(each.tag != "acls" for each in ancestors(element)) and all(_may_create(permissions, each) for each in inner)
+    return all(each.tag != "acls" for each in ancestors(element)) and all(
+        _may_create(permissions, each) for each in inner
+    )
 
 
 class _Others:
@@ -173,7 +194,12 @@ def _switch(cib: Cib) -> list[tuple[object, ...]]:
     names = CLUSTER["enable-acl"].names
     sets = PairSets(options.iterchildren("cluster_property_set"), IdIndex(cib.root).resolve, BOOTSTRAP).sets
     found = [
-        (special, score, [etree.tostring(rule, with_tail=False) for rule in rules], [pair for pair in pairs if pair[0] in names])
+        (
+            special,
+            score,
+            [etree.tostring(rule, with_tail=False) for rule in rules],
+            [pair for pair in pairs if pair[0] in names],
+        )
         for special, score, _, rules, pairs in sets
     ]
     return [each for each in found if each[-1]]

@@ -14,7 +14,9 @@ from .document import Cib, Element
 
 RUNTIMES = ("docker", "podman", "rkt")
 INSTANCES_MAX = 256  # of one clone or bundle, where there are not more nodes
-NODE = "bundle_node"  # in the meta values of the actions of a container and its connection: the name of their guest node
+NODE = (
+    "bundle_node"  # in the meta values of the actions of a container and its connection: the name of their guest node
+)
 RESTING = "bundles-rest"  # attribute of the document, for the scheduler only: members whose release runs nothing inside bundles
 
 KEYS = "/run/quorate-bundles"  # on the machine of the container: one key file for each guest node

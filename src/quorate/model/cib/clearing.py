@@ -37,7 +37,9 @@ def concerned(cib: Cib, cleared: HistoryCleared) -> list[Element]:
     """What of the status section it is about: whole histories, though perhaps less of them is forgotten, and fail counts."""
     found: list[Element] = []
     for state in _states(cib, cleared):
-        found += [each for each in state.iterfind("lrm/lrm_resources/lrm_resource") if cleared.concerns(each.get("id", ""))]
+        found += [
+            each for each in state.iterfind("lrm/lrm_resources/lrm_resource") if cleared.concerns(each.get("id", ""))
+        ]
         found += _failcounts(state, cleared)
     return found
 
@@ -112,7 +114,9 @@ def _is_cleared(record: Element, cleared: HistoryCleared) -> bool:
     return record.get("id", "").endswith("_last_failure_0") or has_failed(rc, status, record.get("transition-key", ""))
 
 
-_failure_name = lazy_pattern(r"(?:fail-count|last-failure)-(?P<resource>.+?)(?:#(?P<operation>[^#]+)_(?P<interval>\d+))?")
+_failure_name = lazy_pattern(
+    r"(?:fail-count|last-failure)-(?P<resource>.+?)(?:#(?P<operation>[^#]+)_(?P<interval>\d+))?"
+)
 
 
 def _clear_failcounts(state: Element, cleared: HistoryCleared) -> bool:

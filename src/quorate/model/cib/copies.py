@@ -32,7 +32,9 @@ class Copies(msgspec.Struct, frozen=True, kw_only=True):
 
 def found_twice(cib: Cib, result: entries.ActionResult, online: Collection[str], at: int) -> Copies | None:
     """What a probe shows, if it shows that. `online`: of a node that is lost nobody knows what runs there."""
-    is_probe = result.operation == "monitor" and not result.interval_ms and transition_target(result.key) == RC_NOT_RUNNING
+    is_probe = (
+        result.operation == "monitor" and not result.interval_ms and transition_target(result.key) == RC_NOT_RUNNING
+    )
     if not is_probe or result.status != COMPLETE or result.rc not in ACTIVE_CODES or result.agent_class == "stonith":
         return None
     element = cib.find_id(result.resource)
@@ -47,7 +49,9 @@ def _runs(history: Element) -> bool:
     """Whether the resource runs, by the last answer of the agent. What is under way has none yet."""
     answers = [record for record in history.iterchildren("lrm_rsc_op") if number_in(record, "op-status") != PENDING]
     last = max(answers, key=lambda record: number_in(record, "call-id"), default=None)
-    is_well = last is not None and number_in(last, "op-status") == COMPLETE and number_in(last, "rc-code") in ACTIVE_CODES
+    is_well = (
+        last is not None and number_in(last, "op-status") == COMPLETE and number_in(last, "rc-code") in ACTIVE_CODES
+    )
     return last is not None and is_well and last.get("operation") not in ("stop", "migrate_to")
 
 
@@ -61,7 +65,10 @@ def cleaned(found: Copies, request: str) -> list[entries.AttributeUpdate]:
 
 def _marks(found: Copies, holders: tuple[str, ...], value: str | None, request: str) -> list[entries.AttributeUpdate]:
     name = _PREFIX + found.resource
-    return [entries.AttributeUpdate(request=f"{request}:{found.resource}:{node}", node=node, name=name, value=value) for node in holders]
+    return [
+        entries.AttributeUpdate(request=f"{request}:{found.resource}:{node}", node=node, name=name, value=value)
+        for node in holders
+    ]
 
 
 def copies(root: Element) -> tuple[Copies, ...]:

@@ -21,11 +21,15 @@ RULES = "drill-"  # how the ids of its rules begin
 ALIKE = "500000"  # for two nodes: with INFINITY, the scores that keep the resource at home would not count any more
 
 
-def detour(resource: str, home: str, target: str | None, *, turn: int, end: int, promoted: bool = False, mark: str = "") -> bytes:
+def detour(
+    resource: str, home: str, target: str | None, *, turn: int, end: int, promoted: bool = False, mark: str = ""
+) -> bytes:
     """The constraint that moves a resource to `target` until `turn`, and home until `end`. `turn`, `end`: wall seconds. `target` None: only
     the way home. `promoted`: it is about the promoted instance of a clone. `mark`: the resource leaves only when its home has lost this
     attribute."""
-    location = etree.Element("rsc_location", id=f"{PREFERENCE}{resource}", rsc=resource, role="Promoted" if promoted else "Started")
+    location = etree.Element(
+        "rsc_location", id=f"{PREFERENCE}{resource}", rsc=resource, role="Promoted" if promoted else "Started"
+    )
     if target is not None:
         there = _rule(location, "there", target, operation="lt", end=_text(turn))
         if mark:

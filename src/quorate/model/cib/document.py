@@ -25,7 +25,9 @@ from quorate.model.words import SaidError
 from quorate.model.zones import Zone
 
 Element = etree._Element
-Index = dict[str, dict[Element, None]]  # elements by an id, in order; thousands may name the same one, and each can be taken out at once
+Index = dict[
+    str, dict[Element, None]
+]  # elements by an id, in order; thousands may name the same one, and each can be taken out at once
 
 BYTES_MAX = 256 * 1024 * 1024
 VERSION_MAX = 2**31 - 1
@@ -68,18 +70,27 @@ class CibError(Exception):
         return self.report.said
 
 
-def _error(code: str, what: Sentence, *, remedy: Sentence, line: int | None = None, element: str | None = None) -> CibError:
+def _error(
+    code: str, what: Sentence, *, remedy: Sentence, line: int | None = None, element: str | None = None
+) -> CibError:
     place = ReportPlace(element=element, line=line)
     return CibError(Flaw(code=code, what=what, remedy=remedy, place=place, exit_code=ExitCode.CONFIG))
 
 
 _PARSERS = tuple(
     etree.XMLParser(
-        resolve_entities=False, no_network=True, load_dtd=False, dtd_validation=False, huge_tree=False,
-        remove_blank_text=True, remove_pis=True, strip_cdata=True, recover=recover,
+        resolve_entities=False,
+        no_network=True,
+        load_dtd=False,
+        dtd_validation=False,
+        huge_tree=False,
+        remove_blank_text=True,
+        remove_pis=True,
+        strip_cdata=True,
+        recover=recover,
     )
     for recover in (False, True)
-)  # fmt: skip
+)
 
 
 def parse_fragment(data: bytes, *, recover: bool = False) -> Element:
@@ -145,8 +156,17 @@ class Cib:
     those of resources). It is built at the first need and kept up to date by `Edit`.
     """
 
-    __slots__ = ("_root", "_ids", "_references", "_configuration_changes", "_digest_cache", "_text_cache", "histories", "options",
-                 "derived")  # fmt: skip
+    __slots__ = (
+        "_root",
+        "_ids",
+        "_references",
+        "_configuration_changes",
+        "_digest_cache",
+        "_text_cache",
+        "histories",
+        "options",
+        "derived",
+    )
 
     def __init__(self, root: Element) -> None:
         self._root = root
@@ -156,10 +176,12 @@ class Cib:
         self._digest_cache: tuple[int, str] | None = None
         self._text_cache: tuple[int, bytes] | None = None
         self.histories: dict[tuple[str, str], Element] = {}  # of `status`: (node, resource) -> where it last was
-        self.options: tuple[int, tuple[int, Zone], Reading] | None = None  # of `reading_at`: as of which change, wall second and time zone
-        self.derived: dict[str, tuple[int, object]] = {}  # what others keep of the configuration: as of which change, and it
-
-    # ---- making and writing -------------------------------------------------------------------------------------
+        self.options: tuple[int, tuple[int, Zone], Reading] | None = (
+            None  # of `reading_at`: as of which change, wall second and time zone
+        )
+        self.derived: dict[
+            str, tuple[int, object]
+        ] = {}  # what others keep of the configuration: as of which change, and it
 
     @classmethod
     def parse(cls, data: bytes, *, recover: bool = False) -> Cib:
@@ -213,8 +235,6 @@ class Cib:
     def copy(self) -> Cib:
         return Cib(copy.deepcopy(self._root))
 
-    # ---- parts --------------------------------------------------------------------------------------------------
-
     @property
     def root(self) -> Element:
         return self._root
@@ -252,8 +272,6 @@ class Cib:
     def version(self, version: CibVersion) -> None:
         for name in ("admin_epoch", "epoch", "num_updates"):
             self._root.set(name, str(getattr(version, name)))
-
-    # ---- index --------------------------------------------------------------------------------------------------
 
     def touch(self) -> None:
         """The document was changed by other means than `Edit`: forget what was derived from it."""
@@ -302,7 +320,9 @@ class Cib:
     def _build_index(self) -> None:
         self._ids = {}
         self._references = {}
-        for configuration in self._root.findall("configuration")[:1]:  # none is made here: a check may be about to miss it
+        for configuration in self._root.findall("configuration")[
+            :1
+        ]:  # none is made here: a check may be about to miss it
             self.index_subtree(configuration)
 
     def index_subtree(self, top: Element) -> None:
@@ -329,8 +349,6 @@ class Cib:
 
     def note_configuration_change(self) -> None:
         self._configuration_changes += 1
-
-    # ---- digests ------------------------------------------------------------------------------------------------
 
     def digest(self) -> str:
         """The digest that Pacemaker puts on patch sets for this document (cibadmin --md5-sum-versioned)."""
@@ -416,8 +434,6 @@ def ancestors(element: Element) -> Iterator[Element]:
         yield current
         current = current.getparent()
 
-
-# ---- Pacemaker's text form, which its digests are made of ------------------------------------------------------------
 
 _volatile = lazy_pattern(rb' (?:%s)="[^"]*"' % b"|".join(_VOLATILE))
 _tag_end = lazy_pattern(rb"<!--.*?-->|<[^<>]*>", re.DOTALL)

@@ -57,8 +57,19 @@ def _ordinal(element: Element, parent: Element | None) -> str:
 class Edit:
     """One change. Use it, then read `patch`, or `undo` it. Not to be reused after `undo`."""
 
-    __slots__ = ("cib", "modified", "inserted", "moved", "removed", "former", "parents", "arranged", "_undo", "_configuration",
-                 "_attributes_max")  # fmt: skip
+    __slots__ = (
+        "cib",
+        "modified",
+        "inserted",
+        "moved",
+        "removed",
+        "former",
+        "parents",
+        "arranged",
+        "_undo",
+        "_configuration",
+        "_attributes_max",
+    )
 
     def __init__(self, cib: Cib, *, attributes_max: int | None = None) -> None:
         """Begin a change of `cib`. `attributes_max`: with how many an element gets no more (CibError); None: any number, however long it
@@ -74,8 +85,6 @@ class Edit:
         self.arranged: dict[Element, list[str]] = {}  # attributes that are told though only their place changed
         self._undo: list[Callable[[], None]] = []
         self._configuration: dict[Element, bool] = {}
-
-    # ---- changing -----------------------------------------------------------------------------------------------
 
     def set(self, element: Element, name: str, value: str | None) -> None:
         """Set an attribute, or remove it with None. Nothing is recorded when it has that value already."""
@@ -188,15 +197,16 @@ class Edit:
             self.cib.note_configuration_change()
         self._undo.clear()
 
-    # ---- what was done ------------------------------------------------------------------------------------------
-
     @property
     def configuration_changed(self) -> bool:
         """Whether the configuration section is other than before."""
         if any(path.startswith("/cib/configuration") for path, _, _ in self.removed):
             return True
-        if any(self._in_configuration(element) and self._attached(element)
-               for group in (self.inserted, self.moved) for element in group):  # fmt: skip
+        if any(
+            self._in_configuration(element) and self._attached(element)
+            for group in (self.inserted, self.moved)
+            for element in group
+        ):
             return True
         return any(
             self._in_configuration(element) and self._attached(element) and attributes_of(element) != before
@@ -219,8 +229,9 @@ class Edit:
     def changed(self) -> bool:
         if self.removed or any(self._attached(element) for group in (self.inserted, self.moved) for element in group):
             return True
-        return any(self._attached(element) and attributes_of(element) != before
-                   for element, before in self.modified.items())  # fmt: skip
+        return any(
+            self._attached(element) and attributes_of(element) != before for element, before in self.modified.items()
+        )
 
     def patch(self, source: CibVersion) -> bytes:
         """The version 2 patch set from the document of version `source` to the document as it stands."""
@@ -233,7 +244,12 @@ class Edit:
         changes: list[tuple[tuple[float, ...], Callable[[], None]]] = []
         for element, before in self.modified.items():
             if self._attached(element) and not self.is_new(element):
-                changes.append((place.of(element), partial(_describe_attributes, diff, element, before, self.arranged.get(element, ()))))
+                changes.append(
+                    (
+                        place.of(element),
+                        partial(_describe_attributes, diff, element, before, self.arranged.get(element, ())),
+                    )
+                )
         for operation, group in (("create", self.inserted), ("move", self.moved)):
             for element in group:
                 parent = element.getparent()
@@ -241,7 +257,9 @@ class Edit:
                     continue
                 at = place.of(element)
                 after = (math.inf,) if operation == "move" else ()  # told once what is inside it has been
-                changes.append(((*at, *after), partial(_describe_placing, diff, operation, element, parent, int(at[-1]))))
+                changes.append(
+                    ((*at, *after), partial(_describe_placing, diff, operation, element, parent, int(at[-1])))
+                )
         for _, describe in sorted(changes, key=lambda change: change[0]):
             describe()
         text: bytes = etree.tostring(diff, encoding="utf-8", xml_declaration=False)
@@ -255,8 +273,6 @@ class Edit:
                 return True
             current = current.getparent()
         return False
-
-    # ---- inner --------------------------------------------------------------------------------------------------
 
     def _before(self, element: Element) -> None:
         if element in self.modified:

@@ -17,7 +17,15 @@ from .status import COMPLETE, TIMEOUT, find_node_state, has_failed
 from .status_marks import exit_reason
 
 _REASON_CHARACTERS_MAX = 240
-_CODES = frozenset({"reasons.resource-failed", "reasons.stop-failed", "reasons.stop-failed-why", "reasons.failed", "reasons.failed-why"})
+_CODES = frozenset(
+    {
+        "reasons.resource-failed",
+        "reasons.stop-failed",
+        "reasons.stop-failed-why",
+        "reasons.failed",
+        "reasons.failed-why",
+    }
+)
 _ASKED = "reasons.asked"
 _OF_A_FAILURE = lazy_pattern(r"^(?:\S+ of )?(\S+) (?:could not be stopped|failed) there\b")
 
@@ -63,7 +71,11 @@ def _said(resource: str, record: Element) -> Sentence:
     operation = record.get("operation", "")
     why = _why(record)
     if operation == "stop":
-        return say("reasons.stop-failed-why", resource=resource, why=why) if why else say("reasons.stop-failed", resource=resource)
+        return (
+            say("reasons.stop-failed-why", resource=resource, why=why)
+            if why
+            else say("reasons.stop-failed", resource=resource)
+        )
     if why:
         return say("reasons.failed-why", operation=operation, resource=resource, why=why)
     return say("reasons.failed", operation=operation, resource=resource)

@@ -46,9 +46,7 @@ BOOLEAN = one_of("true", "false", "1", "0")
 INTEGER = AttributeType(text=say("configuration.an-integer"), matches=_pattern(r"\s*[+-]?[0-9]+\s*"))
 COUNT = AttributeType(text=say("configuration.a-count"), matches=_pattern(r"\s*\+?[0-9]+\s*"))
 POSITIVE = AttributeType(text=say("configuration.positive"), matches=_pattern(r"\s*\+?0*[1-9][0-9]*\s*"))
-SCORE = AttributeType(
-    text=say("configuration.a-score"), matches=_pattern(r"\s*[+-]?[0-9]+\s*|[+-]?INFINITY")
-)
+SCORE = AttributeType(text=say("configuration.a-score"), matches=_pattern(r"\s*[+-]?[0-9]+\s*|[+-]?INFINITY"))
 PORTS = AttributeType(text=say("configuration.a-port"), matches=_pattern(r"[0-9]+(-[0-9]+)?"))
 DEVICES = AttributeType(text=say("configuration.devices"), matches=_pattern(r"[^,]+(,[^,]+)*"))
 ROLE = one_of("Stopped", "Started", "Promoted", "Unpromoted", "Master", "Slave")
@@ -71,16 +69,15 @@ def _any(*tags: str) -> dict[str, tuple[int, int]]:
     return dict.fromkeys(tags, (0, MANY))
 
 
-# ---- conditions -----------------------------------------------------------------------------------------------------
-
-
 def _resource_class(element: Element) -> Sentence | None:
     if element.get("template") is not None and element.tag == "primitive":
         if element.get("class") is not None or element.get("type") is not None:
             return say("configuration.template-and-class")
         return None
     if element.get("class") is None or element.get("type") is None:
-        return say("configuration.needs-class" if element.tag != "primitive" else "configuration.needs-class-or-template")
+        return say(
+            "configuration.needs-class" if element.tag != "primitive" else "configuration.needs-class-or-template"
+        )
     if element.get("class") == "ocf" and element.get("provider") is None:
         return say("configuration.needs-provider")
     return None
@@ -113,7 +110,11 @@ def _location(element: Element) -> Sentence | None:
             return say("configuration.node-and-rule")
         return None
     if element.get("score") is not None:
-        return say("configuration.score-without-node") if element.find("rule") is None else say("configuration.score-beside-rule")
+        return (
+            say("configuration.score-without-node")
+            if element.find("rule") is None
+            else say("configuration.score-beside-rule")
+        )
     return None if element.find("rule") is not None else say("configuration.node-or-rule")
 
 
@@ -210,7 +211,9 @@ def _date(element: Element) -> Sentence | None:
 
 
 def _port(element: Element) -> Sentence | None:
-    return None if (element.get("port") is None) != (element.get("range") is None) else say("configuration.port-or-range")
+    return (
+        None if (element.get("port") is None) != (element.get("range") is None) else say("configuration.port-or-range")
+    )
 
 
 def _source(element: Element) -> Sentence | None:
@@ -229,13 +232,25 @@ def _old_acl(element: Element) -> Sentence | None:
     return None
 
 
-# ---- the elements ---------------------------------------------------------------------------------------------------
-
 _CONDITIONS = ("expression", "date_expression", "rsc_expression", "op_expression", "rule")
 _DATE_PARTS = dict.fromkeys(
-    ("years", "months", "weeks", "days", "hours", "minutes", "seconds", "monthdays", "weekdays", "yearsdays",
-     "yeardays", "weekyears", "moon"), TEXT,
-)  # fmt: skip
+    (
+        "years",
+        "months",
+        "weeks",
+        "days",
+        "hours",
+        "minutes",
+        "seconds",
+        "monthdays",
+        "weekdays",
+        "yearsdays",
+        "yeardays",
+        "weekyears",
+        "moon",
+    ),
+    TEXT,
+)
 _NVSET = Shape(
     attributes={"id": ID, "id-ref": REFERENCE, "score": SCORE},
     children={"nvpair": (0, MANY), "rule": (0, 1)},
@@ -244,16 +259,24 @@ _NVSET = Shape(
 _EXTRA = _any("meta_attributes", "instance_attributes")
 _CONTAINER = Shape(
     attributes={
-        "image": TEXT, "replicas": INTEGER, "replicas-per-host": INTEGER, "masters": INTEGER, "promoted-max": INTEGER,
-        "run-command": TEXT, "network": TEXT, "options": TEXT,
+        "image": TEXT,
+        "replicas": INTEGER,
+        "replicas-per-host": INTEGER,
+        "masters": INTEGER,
+        "promoted-max": INTEGER,
+        "run-command": TEXT,
+        "network": TEXT,
+        "options": TEXT,
     },
     required=("image",),
     check=_promoted_max,
-)  # fmt: skip
+)
 _CLONE = Shape(
-    attributes={"id": ID, "description": TEXT}, required=("id",), children=_EXTRA | _any("primitive", "group"),
+    attributes={"id": ID, "description": TEXT},
+    required=("id",),
+    children=_EXTRA | _any("primitive", "group"),
     check=_one_resource,
-)  # fmt: skip
+)
 _CLASS = one_of("ocf", "lsb", "heartbeat", "stonith", "upstart", "service", "systemd", "nagios")
 _OLD_ACL = Shape(
     attributes={"id": ID, "tag": TEXT, "ref": REFERENCE, "xpath": TEXT, "attribute": TEXT},
@@ -268,8 +291,16 @@ _SETS_OR_LIFETIME = {"resource_set": (0, MANY), "lifetime": (0, 1)}
 ELEMENTS: dict[str, Shape] = {
     "configuration": Shape(
         children={
-            "crm_config": (1, 1), "nodes": (1, 1), "resources": (1, 1), "constraints": (1, 1), "rsc_defaults": (0, 1),
-            "op_defaults": (0, 1), "fencing-topology": (0, 1), "acls": (0, 1), "tags": (0, 1), "alerts": (0, 1),
+            "crm_config": (1, 1),
+            "nodes": (1, 1),
+            "resources": (1, 1),
+            "constraints": (1, 1),
+            "rsc_defaults": (0, 1),
+            "op_defaults": (0, 1),
+            "fencing-topology": (0, 1),
+            "acls": (0, 1),
+            "tags": (0, 1),
+            "alerts": (0, 1),
         }
     ),
     "crm_config": Shape(children=_any("cluster_property_set")),
@@ -285,16 +316,27 @@ ELEMENTS: dict[str, Shape] = {
     # nodes
     "nodes": Shape(children=_any("node")),
     "node": Shape(
-        attributes={"id": TEXT, "uname": TEXT, "type": one_of("normal", "member", "ping", "remote"),
-                    "description": TEXT, "score": SCORE},
+        attributes={
+            "id": TEXT,
+            "uname": TEXT,
+            "type": one_of("normal", "member", "ping", "remote"),
+            "description": TEXT,
+            "score": SCORE,
+        },
         required=("id", "uname"),
         children=_any("instance_attributes", "utilization"),
     ),
     # resources
     "resources": Shape(children=_any("primitive", "template", "group", "clone", "master", "bundle")),
     "primitive": Shape(
-        attributes={"id": ID, "class": _CLASS, "provider": TEXT, "type": TEXT, "template": REFERENCE,
-                    "description": TEXT},
+        attributes={
+            "id": ID,
+            "class": _CLASS,
+            "provider": TEXT,
+            "type": TEXT,
+            "template": REFERENCE,
+            "description": TEXT,
+        },
         required=("id",),
         children=_EXTRA | {"operations": (0, 1), "utilization": (0, MANY)},
         check=_resource_class,
@@ -313,16 +355,28 @@ ELEMENTS: dict[str, Shape] = {
     "bundle": Shape(
         attributes={"id": ID, "description": TEXT},
         required=("id",),
-        children=_EXTRA | {"docker": (0, 1), "podman": (0, 1), "rkt": (0, 1), "network": (0, 1), "storage": (0, 1),
-                           "primitive": (0, 1)},
+        children=_EXTRA
+        | {
+            "docker": (0, 1),
+            "podman": (0, 1),
+            "rkt": (0, 1),
+            "network": (0, 1),
+            "storage": (0, 1),
+            "primitive": (0, 1),
+        },
         check=_one_container,
     ),
     "docker": _CONTAINER,
     "podman": _CONTAINER,
     "rkt": _CONTAINER,
     "network": Shape(
-        attributes={"ip-range-start": TEXT, "control-port": INTEGER, "host-interface": TEXT, "host-netmask": INTEGER,
-                    "add-host": BOOLEAN},
+        attributes={
+            "ip-range-start": TEXT,
+            "control-port": INTEGER,
+            "host-interface": TEXT,
+            "host-netmask": INTEGER,
+            "add-host": BOOLEAN,
+        },
         children=_any("port-mapping"),
     ),
     "port-mapping": Shape(
@@ -337,8 +391,16 @@ ELEMENTS: dict[str, Shape] = {
     "operations": Shape(attributes={"id": ID, "id-ref": REFERENCE}, children=_any("op")),
     "op": Shape(
         attributes={
-            "id": ID, "name": TEXT, "interval": TEXT, "description": TEXT, "start-delay": TEXT, "interval-origin": TEXT,
-            "timeout": TEXT, "enabled": BOOLEAN, "record-pending": BOOLEAN, "role": ROLE,
+            "id": ID,
+            "name": TEXT,
+            "interval": TEXT,
+            "description": TEXT,
+            "start-delay": TEXT,
+            "interval-origin": TEXT,
+            "timeout": TEXT,
+            "enabled": BOOLEAN,
+            "record-pending": BOOLEAN,
+            "role": ROLE,
             "requires": one_of("nothing", "quorum", "fencing", "unfencing"),
             "on-fail": one_of("ignore", "block", "demote", "stop", "restart", "standby", "fence", "restart-container"),
         },
@@ -348,17 +410,33 @@ ELEMENTS: dict[str, Shape] = {
     # constraints
     "constraints": Shape(children=_any("rsc_location", "rsc_colocation", "rsc_order", "rsc_ticket")),
     "rsc_location": Shape(
-        attributes={"id": ID, "rsc": REFERENCE, "rsc-pattern": TEXT, "role": ROLE, "node": TEXT, "score": SCORE,
-                    "resource-discovery": one_of("always", "never", "exclusive")},
+        attributes={
+            "id": ID,
+            "rsc": REFERENCE,
+            "rsc-pattern": TEXT,
+            "role": ROLE,
+            "node": TEXT,
+            "score": SCORE,
+            "resource-discovery": one_of("always", "never", "exclusive"),
+        },
         required=("id",),
         children=_SETS_OR_LIFETIME | {"rule": (0, MANY)},
         check=_location,
     ),
     "rsc_colocation": Shape(
         attributes={
-            "id": ID, "rsc": REFERENCE, "with-rsc": REFERENCE, "score": SCORE, "rsc-role": ROLE, "with-rsc-role": ROLE,
-            "node-attribute": TEXT, "influence": TEXT, "rsc-instance": INTEGER, "with-rsc-instance": INTEGER,
-            "score-attribute": TEXT, "score-attribute-mangle": TEXT,
+            "id": ID,
+            "rsc": REFERENCE,
+            "with-rsc": REFERENCE,
+            "score": SCORE,
+            "rsc-role": ROLE,
+            "with-rsc-role": ROLE,
+            "node-attribute": TEXT,
+            "influence": TEXT,
+            "rsc-instance": INTEGER,
+            "with-rsc-instance": INTEGER,
+            "score-attribute": TEXT,
+            "score-attribute-mangle": TEXT,
         },
         required=("id",),
         children=_SETS_OR_LIFETIME,
@@ -366,25 +444,45 @@ ELEMENTS: dict[str, Shape] = {
     ),
     "rsc_order": Shape(
         attributes={
-            "id": ID, "first": REFERENCE, "then": REFERENCE, "first-action": ACTION, "then-action": ACTION,
-            "symmetrical": BOOLEAN, "require-all": BOOLEAN, "score": SCORE, "kind": ORDER_KIND,
-            "first-instance": INTEGER, "then-instance": INTEGER,
+            "id": ID,
+            "first": REFERENCE,
+            "then": REFERENCE,
+            "first-action": ACTION,
+            "then-action": ACTION,
+            "symmetrical": BOOLEAN,
+            "require-all": BOOLEAN,
+            "score": SCORE,
+            "kind": ORDER_KIND,
+            "first-instance": INTEGER,
+            "then-instance": INTEGER,
         },
         required=("id",),
         children=_SETS_OR_LIFETIME,
         check=_order,
     ),
     "rsc_ticket": Shape(
-        attributes={"id": ID, "rsc": REFERENCE, "rsc-role": ROLE, "ticket": TEXT,
-                    "loss-policy": one_of("stop", "demote", "fence", "freeze")},
+        attributes={
+            "id": ID,
+            "rsc": REFERENCE,
+            "rsc-role": ROLE,
+            "ticket": TEXT,
+            "loss-policy": one_of("stop", "demote", "fence", "freeze"),
+        },
         required=("id", "ticket"),
         children={"resource_set": (0, MANY)},
         check=_ticket,
     ),
     "resource_set": Shape(
         attributes={
-            "id": ID, "id-ref": REFERENCE, "sequential": BOOLEAN, "require-all": BOOLEAN, "action": ACTION,
-            "role": ROLE, "ordering": one_of("group", "listed"), "score": SCORE, "kind": ORDER_KIND,
+            "id": ID,
+            "id-ref": REFERENCE,
+            "sequential": BOOLEAN,
+            "require-all": BOOLEAN,
+            "action": ACTION,
+            "role": ROLE,
+            "ordering": one_of("group", "listed"),
+            "score": SCORE,
+            "kind": ORDER_KIND,
         },
         children=_any("resource_ref"),
         check=_set,
@@ -393,14 +491,22 @@ ELEMENTS: dict[str, Shape] = {
     "lifetime": Shape(children={"rule": (1, MANY)}),
     # rules
     "rule": Shape(
-        attributes={"id": ID, "id-ref": REFERENCE, "score": SCORE, "score-attribute": TEXT, "role": TEXT,
-                    "boolean-op": one_of("or", "and")},
+        attributes={
+            "id": ID,
+            "id-ref": REFERENCE,
+            "score": SCORE,
+            "score-attribute": TEXT,
+            "role": TEXT,
+            "boolean-op": one_of("or", "and"),
+        },
         children=_any(*_CONDITIONS),
         check=_rule,
     ),
     "expression": Shape(
         attributes={
-            "id": ID, "attribute": TEXT, "value": TEXT,
+            "id": ID,
+            "attribute": TEXT,
+            "value": TEXT,
             "operation": one_of("lt", "gt", "lte", "gte", "eq", "ne", "defined", "not_defined"),
             "type": one_of("string", "integer", "number", "version"),
             "value-source": one_of("literal", "param", "meta"),
@@ -420,8 +526,15 @@ ELEMENTS: dict[str, Shape] = {
     # fencing, acls, tags, alerts
     "fencing-topology": Shape(children=_any("fencing-level")),
     "fencing-level": Shape(
-        attributes={"id": ID, "target": TEXT, "target-pattern": TEXT, "target-attribute": TEXT, "target-value": TEXT,
-                    "index": POSITIVE, "devices": DEVICES},
+        attributes={
+            "id": ID,
+            "target": TEXT,
+            "target-pattern": TEXT,
+            "target-attribute": TEXT,
+            "target-value": TEXT,
+            "index": POSITIVE,
+            "devices": DEVICES,
+        },
         required=("id", "index", "devices"),
         check=_level,
     ),
@@ -429,15 +542,23 @@ ELEMENTS: dict[str, Shape] = {
     "acl_target": _ACL_TARGET,
     "acl_group": _ACL_GROUP,
     "acl_role": Shape(
-        attributes={"id": ID, "description": TEXT}, required=("id",),
+        attributes={"id": ID, "description": TEXT},
+        required=("id",),
         children=_any("acl_permission", "read", "write", "deny"),
     ),
     "acl_user": Shape(attributes={"id": ID}, required=("id",), children=_any("role_ref", "read", "write", "deny")),
     "role": _ROLE_NAMED,
     "role_ref": _ROLE_NAMED,
     "acl_permission": Shape(
-        attributes={"id": ID, "kind": one_of("read", "write", "deny"), "xpath": TEXT, "reference": REFERENCE,
-                    "object-type": TEXT, "attribute": TEXT, "description": TEXT},
+        attributes={
+            "id": ID,
+            "kind": one_of("read", "write", "deny"),
+            "xpath": TEXT,
+            "reference": REFERENCE,
+            "object-type": TEXT,
+            "attribute": TEXT,
+            "description": TEXT,
+        },
         required=("id", "kind"),
         check=_permission,
     ),
@@ -449,7 +570,8 @@ ELEMENTS: dict[str, Shape] = {
     "obj_ref": Shape(attributes={"id": TEXT}, required=("id",)),
     "alerts": Shape(children=_any("alert")),
     "alert": Shape(
-        attributes={"id": ID, "description": TEXT, "path": TEXT}, required=("id", "path"),
+        attributes={"id": ID, "description": TEXT, "path": TEXT},
+        required=("id", "path"),
         children=_EXTRA | {"select": (0, 1), "recipient": (0, MANY)},
     ),
     "recipient": Shape(
@@ -463,23 +585,46 @@ ELEMENTS: dict[str, Shape] = {
     "select_nodes": Shape(),
     "select_resources": Shape(),
     "attribute": Shape(attributes={"id": ID, "name": TEXT}, required=("id", "name")),
-}  # fmt: skip
+}
 
 ROOT = Shape(
     attributes={
-        "crm_feature_set": TEXT, "validate-with": TEXT, "epoch": COUNT, "num_updates": COUNT, "admin_epoch": COUNT,
-        "remote-tls-port": COUNT, "remote-clear-port": COUNT, "have-quorum": BOOLEAN, "dc-uuid": TEXT,
-        "no-quorum-panic": BOOLEAN, "cib-last-written": TEXT, "update-origin": TEXT, "update-client": TEXT,
-        "update-user": TEXT, "execution-date": TEXT, "generated": TEXT, "cib_feature_revision": TEXT,
-        "cib_feature_revision_max": TEXT, "ignore_dtd": TEXT, "ccm_transition": TEXT, "num_peers": TEXT,
-        "last_written": TEXT, "debug_source": TEXT, "origin": TEXT, "request_id": TEXT, "crm-debug-origin": TEXT,
-        "num_peers_seen": TEXT, "cib-origin": TEXT,
+        "crm_feature_set": TEXT,
+        "validate-with": TEXT,
+        "epoch": COUNT,
+        "num_updates": COUNT,
+        "admin_epoch": COUNT,
+        "remote-tls-port": COUNT,
+        "remote-clear-port": COUNT,
+        "have-quorum": BOOLEAN,
+        "dc-uuid": TEXT,
+        "no-quorum-panic": BOOLEAN,
+        "cib-last-written": TEXT,
+        "update-origin": TEXT,
+        "update-client": TEXT,
+        "update-user": TEXT,
+        "execution-date": TEXT,
+        "generated": TEXT,
+        "cib_feature_revision": TEXT,
+        "cib_feature_revision_max": TEXT,
+        "ignore_dtd": TEXT,
+        "ccm_transition": TEXT,
+        "num_peers": TEXT,
+        "last_written": TEXT,
+        "debug_source": TEXT,
+        "origin": TEXT,
+        "request_id": TEXT,
+        "crm-debug-origin": TEXT,
+        "num_peers_seen": TEXT,
+        "cib-origin": TEXT,
     },
     required=("epoch", "num_updates", "admin_epoch"),
     children={"configuration": (1, 1), "status": (0, 1)},
-)  # fmt: skip
+)
 
 # elements whose id is a name of something outside the document, and need not be unique
 OUTSIDE_IDS = frozenset({"node", "acl_target", "obj_ref", "resource_ref", "role", "role_ref"})
-SCHEMA_NAMES = lazy_pattern(r"none|pacemaker-next|pacemaker-0\.[67]|transitional-0\.6|pacemaker-1\.[0-3]"
-                          r"|pacemaker-2\.(10|[0-9])|pacemaker-3\.(10|[0-9])|pacemaker-4\.[0-9]+")  # fmt: skip
+SCHEMA_NAMES = lazy_pattern(
+    r"none|pacemaker-next|pacemaker-0\.[67]|transitional-0\.6|pacemaker-1\.[0-3]"
+    r"|pacemaker-2\.(10|[0-9])|pacemaker-3\.(10|[0-9])|pacemaker-4\.[0-9]+"
+)

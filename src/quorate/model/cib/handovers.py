@@ -20,8 +20,13 @@ ATTRIBUTE = "#reload"  # its value is the time at which it was set
 STOPPED, STARTED, PROMOTED = "stopped", "started", "promoted"
 _FOUND = {0: STARTED, 7: STOPPED, 8: PROMOTED, 190: STARTED, 191: PROMOTED}  # by a monitor
 _DONE = {
-    "start": STARTED, "migrate_from": STARTED, "demote": STARTED, "promote": PROMOTED, "stop": STOPPED, "migrate_to": STOPPED,
-}  # fmt: skip
+    "start": STARTED,
+    "migrate_from": STARTED,
+    "demote": STARTED,
+    "promote": PROMOTED,
+    "stop": STOPPED,
+    "migrate_to": STOPPED,
+}
 
 
 def is_replaced(cib: Cib, node: str) -> bool:

@@ -23,7 +23,9 @@ FIRST = "first-probe"  # attribute of the record of a probe that has not ended: 
 NEVER_BEGUN = "never-begun"  # attribute of the record of a stop: there was no reason to think that anything ran
 ACTIVE_CODES = frozenset({0, 8, 9, 190, 191})
 RC_INVALID, RC_NOT_INSTALLED, RC_NOT_RUNNING = 2, 5, 7
-_NOT_ABLE = frozenset({2, 3, 4, 5, 6})  # by which an agent refuses to begin anything: arguments, rights, what is missing
+_NOT_ABLE = frozenset(
+    {2, 3, 4, 5, 6}
+)  # by which an agent refuses to begin anything: arguments, rights, what is missing
 _CONNECTION = ("ocf", "pacemaker", "remote")  # to a remote node
 _BEGINS = frozenset({"start", "promote", "demote", "migrate_from", "migrate_to"})
 
@@ -44,8 +46,12 @@ def held(cib: Cib, node: str) -> tuple[str, ...]:
 
 def host_of(cib: Cib, remote: str) -> str:
     """The member that has the connection to a remote or guest node; "" for one that is not connected."""
-    names = (state.get("uname", "") for state in cib.status.iterchildren("node_state") if state.get("remote_node") != "true")
-    return next((name for name in names if (history := find_history(cib, name, remote)) is not None and may_run(history)), "")
+    names = (
+        state.get("uname", "") for state in cib.status.iterchildren("node_state") if state.get("remote_node") != "true"
+    )
+    return next(
+        (name for name in names if (history := find_history(cib, name, remote)) is not None and may_run(history)), ""
+    )
 
 
 def mark_holding(cib: Cib, node: str, boot: str | None) -> None:
@@ -100,7 +106,11 @@ def forget_what_is_probed(cib: Cib, node: str, but: Collection[str] = ()) -> Non
         if parent is not None and (each.get("class") == "stonith" or not may_run(each)):
             parent.remove(each)
             continue
-        is_connection = (each.get("class"), each.get("provider"), each.get("type")) == _CONNECTION  # the new manager has made it anew
+        is_connection = (
+            each.get("class"),
+            each.get("provider"),
+            each.get("type"),
+        ) == _CONNECTION  # the new manager has made it anew
         if not is_connection and _is_probed(cib, id):
             seek(each)
             continue
@@ -135,7 +145,9 @@ def _is_unique(clone: Element) -> bool:
 
 def may_run(resource: Element) -> bool:
     """Whether it is not certainly stopped there. `resource`: its history, an `lrm_resource`."""
-    if ARRIVING in resource.attrib or any(number_in(record, "op-status") == PENDING for record in resource.iterchildren("lrm_rsc_op")):
+    if ARRIVING in resource.attrib or any(
+        number_in(record, "op-status") == PENDING for record in resource.iterchildren("lrm_rsc_op")
+    ):
         return True
     newest = newest_record(resource)
     if newest is None:
@@ -207,7 +219,11 @@ def mark_first_probe(cib: Cib, request: ActionRequest) -> None:
 def forget_first_probes(cib: Cib, node: str) -> None:
     """The node has left before it answered. That it was asked is no reason to think that anything runs there."""
     state = find_node_state(cib, node)
-    for each in state.findall(f"lrm/lrm_resources/lrm_resource[lrm_rsc_op]/lrm_rsc_op[@{FIRST}]/..") if state is not None else ():
+    for each in (
+        state.findall(f"lrm/lrm_resources/lrm_resource[lrm_rsc_op]/lrm_rsc_op[@{FIRST}]/..")
+        if state is not None
+        else ()
+    ):
         if (parent := each.getparent()) is not None:
             parent.remove(each)
 
@@ -215,7 +231,11 @@ def forget_first_probes(cib: Cib, node: str) -> None:
 def newest_record(resource: Element) -> Element | None:
     """The newest record of an operation on a resource. `resource`: its history, an `lrm_resource`."""
     records = resource.iterchildren("lrm_rsc_op")
-    return max(records, key=lambda record: (number_in(record, "call-id"), record.get("id", "").endswith("_last_0")), default=None)
+    return max(
+        records,
+        key=lambda record: (number_in(record, "call-id"), record.get("id", "").endswith("_last_0")),
+        default=None,
+    )
 
 
 def _history(cib: Cib, node: str, resource: str) -> Element | None:
@@ -231,7 +251,9 @@ def _tells_of_life(record: Element) -> bool:
     if operation == "stop":
         return record.get(NEVER_BEGUN) != "true"
     if operation in _BEGINS:
-        return not (has_failed(rc, status, record.get("transition-key", "")) and (rc in _NOT_ABLE or status == NOT_INSTALLED))
+        return not (
+            has_failed(rc, status, record.get("transition-key", "")) and (rc in _NOT_ABLE or status == NOT_INSTALLED)
+        )
     return True
 
 

@@ -17,7 +17,9 @@ def find_meta(cib: Cib, resource: str, name: str) -> str | None:
 def find_possible_meta(cib: Cib, resource: str, name: str) -> list[str]:
     """Return every value that may be in effect: that of `find_meta`, and those of sets with a rule."""
     value = find_meta(cib, resource, name)
-    ruled = [pair for holder in _find_holders(cib, resource) for pair in holder.iterfind("meta_attributes[rule]/nvpair")]
+    ruled = [
+        pair for holder in _find_holders(cib, resource) for pair in holder.iterfind("meta_attributes[rule]/nvpair")
+    ]
     return [*([] if value is None else [value]), *(pair.get("value", "") for pair in ruled if pair.get("name") == name)]
 
 
@@ -27,5 +29,10 @@ def _find_holders(cib: Cib, resource: str) -> list[Element]:
         primitive = cib.configured(resource.rpartition(":")[0])  # an instance of a clone
     if primitive is None:
         return []
-    holders = (primitive, cib.find_id(primitive.get("template", "")), *primitive.iterancestors(*_PARENTS), cib.section("rsc_defaults"))
+    holders = (
+        primitive,
+        cib.find_id(primitive.get("template", "")),
+        *primitive.iterancestors(*_PARENTS),
+        cib.section("rsc_defaults"),
+    )
     return [holder for holder in holders if holder is not None]

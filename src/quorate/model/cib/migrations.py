@@ -37,7 +37,9 @@ def note_result(cib: Cib, result: ActionResult) -> None:
         if there is not None and there.get(ARRIVING) == result.node:
             del there.attrib[ARRIVING]
         return
-    note_departure(cib, resource, operation, {"migrate_source": result.migrate_source, "migrate_target": result.migrate_target})
+    note_departure(
+        cib, resource, operation, {"migrate_source": result.migrate_source, "migrate_target": result.migrate_target}
+    )
     here = find_history(cib, result.node, resource)
     if here is None or result.interval_ms or operation not in _WORDS:
         return
@@ -93,10 +95,16 @@ def take_for_arrived(cib: Cib, node: str) -> None:
         newest = max((int(record.get("call-id", "0")) for record in here), default=0)
         identity = f"{resource}_migrate_from_0"
         values = {str(name): str(value) for name, value in departure.items()} | {
-            "id": identity, "operation_key": identity, "operation": "migrate_from", "on_node": node, "call-id": str(newest + 1),
-            "rc-code": "0", "op-status": str(COMPLETE), "exit-reason": "",
+            "id": identity,
+            "operation_key": identity,
+            "operation": "migrate_from",
+            "on_node": node,
+            "call-id": str(newest + 1),
+            "rc-code": "0",
+            "op-status": str(COMPLETE),
+            "exit-reason": "",
             "transition-magic": f"{COMPLETE}:0;{departure.get('transition-key', '')}",
-        }  # fmt: skip
+        }
         here.append(here.makeelement("lrm_rsc_op", values))
 
 
@@ -106,6 +114,9 @@ def doubt_arrivals(cib: Cib) -> None:
     for state in cib.status.iterchildren("node_state"):
         for here in state.findall(f"lrm/lrm_resources/lrm_resource[@{ARRIVING}]"):
             resource = here.get("id", "")
-            is_known = _record(find_history(cib, here.get(ARRIVING, ""), resource), "migrate_to", state.get("uname", "")) is not None
+            is_known = (
+                _record(find_history(cib, here.get(ARRIVING, ""), resource), "migrate_to", state.get("uname", ""))
+                is not None
+            )
             if not is_known and not any(record.get("op-status") == str(PENDING) for record in here):
                 seek(here)

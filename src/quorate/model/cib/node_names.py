@@ -72,9 +72,6 @@ def rename_node(cib: Cib, former: str, name: str) -> None:
     cib.touch()
 
 
-# ---- attributes -----------------------------------------------------------------------------------------------------
-
-
 def _attribute(element: Element) -> str:
     if element.tag == "expression" and element.get("attribute") == "#uname":
         return "value"
@@ -91,12 +88,17 @@ def _names_in_attribute(element: Element, name: str) -> bool:
 def _owner(element: Element) -> str:
     """The constraint, level or resource in which it stands."""
     at: Element | None = element
-    while at is not None and at.tag not in ("rsc_location", "fencing-level", "primitive", "template", "group", "clone", "bundle"):
+    while at is not None and at.tag not in (
+        "rsc_location",
+        "fencing-level",
+        "primitive",
+        "template",
+        "group",
+        "clone",
+        "bundle",
+    ):
         at = at.getparent()
     return (element if at is None else at).get("id", "")
-
-
-# ---- parameters of fence devices ---------------------------------------------------------------------------------------
 
 
 def _rename_pair(cib: Cib, pair: Element, former: str, name: str) -> None:
@@ -134,7 +136,6 @@ def _map_of(cib: Cib, resource: Element | None) -> Element | None:
     return None
 
 
-# ---- host lists and host maps ----------------------------------------------------------------------------------------
 # How nodes stand in the parameters of fence devices: a list "n1 n2,n3", a map "n1:7;n2:vm\ two".
 # A map's entries end at blanks and semicolons. A backslash before one of them keeps it in the value, and is itself no part of the value,
 # as in Pacemaker. A comma belongs to the value: plugs 2 and 3 are "n2:2,3".

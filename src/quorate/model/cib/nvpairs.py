@@ -46,13 +46,17 @@ def resource_place(cib: Cib, resource: str, set_tag: str) -> PairPlace:
     element = cib.find_id(resource)
     if element is None or element.tag not in ("primitive", "template", "group", "clone", "master", "bundle"):
         raise CibError(
-            Flaw(code="cib-no-resource", what=say("configuration.no-resource", resource=resource), exit_code=ExitCode.NOSUCH,
-                 place=ReportPlace(id=resource), remedy=say("configuration.list-resources"))
-        )  # fmt: skip
-    return PairPlace(section="resources", resource=(str(element.tag), resource), set_tag=set_tag, set_id=f"{resource}-{set_tag}")
-
-
-# ---- reading --------------------------------------------------------------------------------------------------------
+            Flaw(
+                code="cib-no-resource",
+                what=say("configuration.no-resource", resource=resource),
+                exit_code=ExitCode.NOSUCH,
+                place=ReportPlace(id=resource),
+                remedy=say("configuration.list-resources"),
+            )
+        )
+    return PairPlace(
+        section="resources", resource=(str(element.tag), resource), set_tag=set_tag, set_id=f"{resource}-{set_tag}"
+    )
 
 
 def ordered_sets(holder: Element, set_tag: str, first: str | None = None) -> list[Element]:
@@ -127,9 +131,6 @@ def _holder(cib: Cib, place: PairPlace) -> Element | None:
     return holder if holder is None or place.resource is None else cib.find_id(place.resource[1])
 
 
-# ---- writing --------------------------------------------------------------------------------------------------------
-
-
 def set_pair(
     cib: Cib, place: PairPlace, name: str, value: str, *, set_id: str | None = None, pair_id: str | None = None
 ) -> Operation:
@@ -166,6 +167,11 @@ def sanitize_id(text: str) -> str:
 def _several(name: str, matches: list[Element]) -> CibError:
     ids = tuple(pair.get("id", "?") for pair in matches)
     return CibError(
-        Flaw(code="cib-several-pairs", what=say("configuration.several-pairs", name=name, ids=ids), exit_code=ExitCode.MULTIPLE,
-             place=ReportPlace(element="nvpair"), remedy=say("configuration.tell-which"))
-    )  # fmt: skip
+        Flaw(
+            code="cib-several-pairs",
+            what=say("configuration.several-pairs", name=name, ids=ids),
+            exit_code=ExitCode.MULTIPLE,
+            place=ReportPlace(element="nvpair"),
+            remedy=say("configuration.tell-which"),
+        )
+    )

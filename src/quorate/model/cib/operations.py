@@ -80,7 +80,9 @@ def apply(
     for `Edit`."""
     source = cib.version
     edit = Edit(cib, attributes_max=attributes_max)
-    is_judged = not operation.accepted and (operation.within is not None or acl.is_restricted(cib, operation.user, operation.at))
+    is_judged = not operation.accepted and (
+        operation.within is not None or acl.is_restricted(cib, operation.user, operation.at)
+    )
     judge = ChangeChecker(cib, operation.user or "", operation.groups, operation.within) if is_judged else None
     try:
         _run(edit, operation)
@@ -104,9 +106,11 @@ def apply(
         raise
     changed = edit.changed
     return CibResult(
-        rc=ExitCode.OK, patch=edit.patch(source) if changed and with_patch else None,
-        config_changed=config_changed, changed=changed,
-    )  # fmt: skip
+        rc=ExitCode.OK,
+        patch=edit.patch(source) if changed and with_patch else None,
+        config_changed=config_changed,
+        changed=changed,
+    )
 
 
 def _run(edit: Edit, operation: Operation) -> None:
@@ -120,9 +124,6 @@ def _check_access(judge: ChangeChecker, edit: Edit) -> None:
     reports = judge.complaints(edit)
     if reports:
         raise _Refused(ExitCode.INSUFFICIENT_PRIV, say("configuration.denied", reason=reports[0].said), *reports)
-
-
-# ---- version -------------------------------------------------------------------------------------------------------
 
 
 def _check_age(source: CibVersion, now: CibVersion) -> None:
@@ -147,8 +148,12 @@ def _count_up(edit: Edit, source: CibVersion, operation: Operation) -> bool:
 
 
 def _stamp(edit: Edit, operation: Operation) -> None:
-    stamps = (("cib-last-written", operation.written), ("update-origin", operation.origin),
-              ("update-client", operation.client), ("update-user", operation.writer or operation.user))  # fmt: skip
+    stamps = (
+        ("cib-last-written", operation.written),
+        ("update-origin", operation.origin),
+        ("update-client", operation.client),
+        ("update-user", operation.writer or operation.user),
+    )
     for name, value in stamps:
         if value is not None:
             edit.set(edit.cib.root, name, value)
@@ -163,9 +168,6 @@ def _check_schema(edit: Edit, operation: Operation) -> None:
         if len(errors) > 1:
             said = say("configuration.invalid-and-more", problem=errors[0].said, more=len(errors) - 1)
         raise _Refused(ExitCode.CONFIG, said, *errors)
-
-
-# ---- finding -------------------------------------------------------------------------------------------------------
 
 
 def _input(operation: Operation) -> Element:
@@ -189,9 +191,13 @@ def xpath_elements(cib: Cib, xpath: str) -> list[Element]:
         found = etree.XPath(xpath)(cib.root)
     except etree.XPathError as error:
         raise CibError(
-            Flaw(code="cib-xpath", what=say("configuration.no-xpath", xpath=xpath, error=str(error)),
-                 remedy=say("configuration.check-xpath"), exit_code=ExitCode.NOSUCH)
-        ) from None  # fmt: skip
+            Flaw(
+                code="cib-xpath",
+                what=say("configuration.no-xpath", xpath=xpath, error=str(error)),
+                remedy=say("configuration.check-xpath"),
+                exit_code=ExitCode.NOSUCH,
+            )
+        ) from None
     if not isinstance(found, list):
         return []
     elements: dict[Element, None] = {}
@@ -271,9 +277,6 @@ def _describe(element: Element) -> str:
     return f"<{element.tag} id={id!r}>" if id is not None else f"<{element.tag}>"
 
 
-# ---- create --------------------------------------------------------------------------------------------------------
-
-
 def _create(edit: Edit, operation: Operation) -> None:
     new = _input(operation)
     if operation.xpath is not None:
@@ -306,16 +309,16 @@ def _made(edit: Edit, section: str | None) -> Element:
 def _add(edit: Edit, parent: Element, new: Element, known: _Children) -> None:
     if not is_comment(new) and known.like(new) is not None:
         report = Flaw(
-            code="cib-exists", what=say("configuration.exists", element=_describe(new)), exit_code=ExitCode.EXISTS,
-            place=ReportPlace(element=str(new.tag), id=new.get("id")), remedy=say("configuration.modify-it"),
-        )  # fmt: skip
+            code="cib-exists",
+            what=say("configuration.exists", element=_describe(new)),
+            exit_code=ExitCode.EXISTS,
+            place=ReportPlace(element=str(new.tag), id=new.get("id")),
+            remedy=say("configuration.modify-it"),
+        )
         raise _Refused(ExitCode.EXISTS, say("configuration.file-exists", element=_describe(new)), report)
     made = copy.deepcopy(new)
     edit.insert(parent, None, made)
     known.note(made)
-
-
-# ---- modify --------------------------------------------------------------------------------------------------------
 
 
 def _modify(edit: Edit, operation: Operation) -> None:
@@ -355,9 +358,6 @@ def _merge(edit: Edit, target: Element, update: Element, known: dict[Element, _C
             known[target].note(made)
         elif not is_comment(child):
             _merge(edit, match, child, known)
-
-
-# ---- replace -------------------------------------------------------------------------------------------------------
 
 
 def _replace(edit: Edit, operation: Operation) -> None:
@@ -421,9 +421,6 @@ def _replace_from_cib(edit: Edit, operation: Operation, new: Element) -> None:
     reconcile(edit, edit.cib.root, new)
 
 
-# ---- delete --------------------------------------------------------------------------------------------------------
-
-
 def _delete(edit: Edit, operation: Operation) -> None:
     if operation.xpath is not None:
         for element in _matches(edit, operation)[: None if operation.kind == "delete-all" else 1]:
@@ -464,11 +461,18 @@ class _Sought:
     def __init__(self, cib: Cib, start: Element, *, is_one: bool) -> None:
         self._cib, self._start, self._is_one = cib, start, is_one
         self._left: dict[tuple[str, frozenset[tuple[str, str]]], Iterator[Element]] = {}
-        self._sorted: dict[str, dict[tuple[str, str] | None, list[Element]]] = {}  # by tag, then by each attribute; None: all
+        self._sorted: dict[
+            str, dict[tuple[str, str] | None, list[Element]]
+        ] = {}  # by tag, then by each attribute; None: all
 
     def next(self, wanted: Element) -> Element | None:
         attributes = attributes_of(wanted)
-        if self._is_start_gone and wanted.tag == self._start.tag and "id" not in wanted.attrib and _has(self._start, attributes):
+        if (
+            self._is_start_gone
+            and wanted.tag == self._start.tag
+            and "id" not in wanted.attrib
+            and _has(self._start, attributes)
+        ):
             return self._start  # and that is refused: what comes of it must be the same in every release
         key = (str(wanted.tag), frozenset(attributes))
         if key not in self._left:
@@ -502,9 +506,6 @@ class _Sought:
 
 def _has(element: Element, attributes: list[tuple[str, str]]) -> bool:
     return all(element.get(name) == value for name, value in attributes)
-
-
-# ---- the others ----------------------------------------------------------------------------------------------------
 
 
 def _patch(edit: Edit, operation: Operation) -> None:
@@ -552,9 +553,6 @@ _ACTIONS: dict[str, Callable[[Edit, Operation], None]] = {
     "erase": _erase,
     "upgrade": _upgrade,
 }
-
-
-# ---- query ---------------------------------------------------------------------------------------------------------
 
 
 def query(

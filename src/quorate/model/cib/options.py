@@ -16,7 +16,10 @@ def options_at(cib: Cib, now: int, zone: Zone = UTC) -> ClusterOptions:
 
 def reading_at(cib: Cib, now: int, zone: Zone = UTC) -> Reading:
     """Read once for each state of the configuration, a daemon asks a dozen times after every change; with rules once a second."""
-    known, zone = cib.options, zone_of(now) if isinstance(now, LocalTime) else zone  # as numbers the times of two zones are equal
+    known, zone = (
+        cib.options,
+        zone_of(now) if isinstance(now, LocalTime) else zone,
+    )  # as numbers the times of two zones are equal
     if known is None or known[0] != cib.configuration_changes or (known[2].has_rules and known[1] != (now, zone)):
         known = cib.options = (cib.configuration_changes, (now, zone), read_options(cib.root, now, zone))
     return known[2]
@@ -25,7 +28,9 @@ def reading_at(cib: Cib, now: int, zone: Zone = UTC) -> Reading:
 def option_name(cib: Cib | None, name: str) -> str:
     """The name of a cluster option that is set and counts, for a command that changes it; `name` where none is."""
     section = None if cib is None else cib.section("crm_config")
-    found = {pair.get("name") for pair in section.iterfind("cluster_property_set/nvpair")} if section is not None else set()
+    found = (
+        {pair.get("name") for pair in section.iterfind("cluster_property_set/nvpair")} if section is not None else set()
+    )
     return next((each for each in CLUSTER[name].names if each in found), name)
 
 

@@ -103,7 +103,9 @@ def _complete(edit: Edit, left: _Left) -> None:
             edit.put(old, here, copy.deepcopy(child))
             continue
         if is_comment(match):
-            while here is not None and here is not match:  # only elements stand in between: comments that stay keep their order
+            while (
+                here is not None and here is not match
+            ):  # only elements stand in between: comments that stay keep their order
                 following = here.getnext()
                 edit.move(here, None)
                 here = following
@@ -125,9 +127,7 @@ def _matches(before: list[Element], wanted: list[Element]) -> dict[int, Element]
     for place, (key, child) in enumerate(new_keys):
         if not is_comment(child) and key not in ambiguous:
             places.setdefault(key, deque()).append(place)
-    found = {
-        places[key].popleft(): child for key, child in old_keys if not is_comment(child) and places.get(key)
-    }
+    found = {places[key].popleft(): child for key, child in old_keys if not is_comment(child) and places.get(key)}
     if any(is_comment(child) for child in before):
         found |= _staying_comments(before, wanted, found)
     return found
@@ -195,7 +195,9 @@ def _equal_groups(
     return {key for key in keys if old.get(key) == new.get(key)}
 
 
-def _texts(children: list[tuple[tuple[str, str], Element]], keys: set[tuple[str, str]]) -> dict[tuple[str, str], list[bytes]]:
+def _texts(
+    children: list[tuple[tuple[str, str], Element]], keys: set[tuple[str, str]]
+) -> dict[tuple[str, str], list[bytes]]:
     found: dict[tuple[str, str], list[bytes]] = {}
     for key, child in children:
         if key in keys:
@@ -288,7 +290,9 @@ def _apply_changes(edit: Edit, element: Element) -> CibResult | None:
         if operation is None:
             continue
         if path is None:
-            return failure(ExitCode.DATAERR, say("configuration.patch-path", line=line_of(change) or 0, operation=operation))
+            return failure(
+                ExitCode.DATAERR, say("configuration.patch-path", line=line_of(change) or 0, operation=operation)
+            )
         position = _position(change)
         target = finder.find(path, position if operation == "delete" else None)
         if operation == "delete":
@@ -305,7 +309,9 @@ def _apply_changes(edit: Edit, element: Element) -> CibResult | None:
         elif operation in ("create", "move"):
             placing.append((position if position is not None else 1 << 30, order, change, target))
         else:
-            return failure(ExitCode.DATAERR, say("configuration.patch-operation", line=line_of(change) or 0, operation=operation))
+            return failure(
+                ExitCode.DATAERR, say("configuration.patch-operation", line=line_of(change) or 0, operation=operation)
+            )
     _place(edit, [entry[2:] for entry in sorted(placing, key=lambda entry: entry[:2])])
     return None
 
@@ -330,7 +336,9 @@ def _place(edit: Edit, placing: list[tuple[Element, Element]]) -> None:
         place = row.settled if position is None else min(position, row.settled)
         if moving:
             row.aside -= 1
-            if target in placed or place < 0:  # only where an element is named twice: what comes of it must be the same in every release
+            if (
+                target in placed or place < 0
+            ):  # only where an element is named twice: what comes of it must be the same in every release
                 others = [each for each in parent if each is not target]
                 edit.move(target, others[place] if -len(others) <= place < len(others) else None, always=place < 0)
                 row.note(None, 0)

@@ -15,7 +15,6 @@ from quorate.model.patterns import lazy_pattern
 from .document import Element, is_comment
 from .edit import element_path, quoted
 
-# ---- searches --------------------------------------------------------------------------------------------------------
 # Decided here: which searches a manager does itself (`is_quick`), and how a change names what was found: by ids, so that every node
 # changes the same elements without a search. All other searches run where nobody waits for them: in the process of who asks.
 # A quick search is a path of names with tests for attributes, such as `//node_state[@uname='n1']//nvpair[@name='x']`. Each part that
@@ -31,7 +30,9 @@ _SEARCH_STEP = lazy_pattern(rf"(//?)({_WHOLE_NAME}|\*)", re.ASCII)
 _VALUE = r"""(?:'[^']*'|"[^"]*")\s*"""
 _NEXT = r"(and\b|or\b|\])"
 TESTS = lazy_pattern(rf"\s*@{_WHOLE_NAME}\s*(?:=\s*{_VALUE})?{_NEXT}", re.ASCII)
-_CONDITION = rf"(?:@{_WHOLE_NAME}\s*(?:!?=\s*{_VALUE})?|(?:contains|starts-with)\(\s*@{_WHOLE_NAME}\s*,\s*{_VALUE}\)\s*)"
+_CONDITION = (
+    rf"(?:@{_WHOLE_NAME}\s*(?:!?=\s*{_VALUE})?|(?:contains|starts-with)\(\s*@{_WHOLE_NAME}\s*,\s*{_VALUE}\)\s*)"
+)
 TESTS_OF_LISTS = lazy_pattern(rf"\s*(?:{_CONDITION}|not\(\s*{_CONDITION}\)\s*){_NEXT}", re.ASCII)  # of `acl`
 _PLACE = lazy_pattern(r"\[\s*\d{1,6}\s*\]", re.ASCII)
 _ATTRIBUTE = lazy_pattern(rf"/@({_WHOLE_NAME})", re.ASCII)
@@ -124,8 +125,6 @@ def tested(search: str) -> list[str]:
     return list(dict.fromkeys(_TESTED.findall(search)))
 
 
-# ---- changes of what was found ----------------------------------------------------------------------------------------------
-
 _OF_THE_FIRST = ("create", "modify", "replace", "delete")
 _VALUES_MAX = 8
 _VALUE_LENGTH_MAX = 200
@@ -168,7 +167,6 @@ def _path(element: Element, search: str) -> str:
     return element_path(element) + "".join(tests)
 
 
-# ---- paths of patch sets ---------------------------------------------------------------------------------------------
 # Where elements stand for a patch set: what its paths name, and which siblings have changed their places.
 # A patch set may have thousands of changes, each with a path from the top. XPath would go through all siblings for each of them. So the
 # children of an element that many paths lead through are sorted by tag and id once, and looked up after that. What is found is what XPath
@@ -218,7 +216,11 @@ class Finder:
         if steps is None:
             return _by_xpath(self._root, path)
         top = steps[0]
-        return next(self._matches(self._root, steps, 1), None) if self._root.tag == top.tag and _has(self._root, top) else None
+        return (
+            next(self._matches(self._root, steps, 1), None)
+            if self._root.tag == top.tag and _has(self._root, top)
+            else None
+        )
 
     def _matches(self, parent: Element, steps: list[_Step], at: int) -> Iterator[Element]:
         if at == len(steps):
@@ -298,7 +300,6 @@ def _by_xpath(root: Element, path: str) -> Element | None:
     return matches[0]
 
 
-# ---- siblings that have moved ----------------------------------------------------------------------------------------
 # Which of some siblings changed their places, as Pacemaker's patch sets count it.
 
 T = TypeVar("T", bound=Hashable)
@@ -323,4 +324,6 @@ def displaced(asked: Iterable[T], before: Sequence[T], after: Sequence[T]) -> li
 def displaced_attributes(before: list[tuple[str, str]], after: list[tuple[str, str]]) -> list[str]:
     """Names of attributes that kept their value, but stand elsewhere."""
     kept = dict(after)
-    return displaced([name for name, value in before if kept.get(name) == value], [n for n, _ in before], [n for n, _ in after])
+    return displaced(
+        [name for name, value in before if kept.get(name) == value], [n for n, _ in before], [n for n, _ in after]
+    )

@@ -20,10 +20,22 @@ from .document import Cib, Element, detach
 from .remotes import remote_names
 
 # What quorate itself keeps in private attributes.
-OWN_NAMES = frozenset((
-    "#disabled-parts", "#faulty-links", "#left-running", "#link-faults", "#reload", "#scheduler-fails", "#signs-of-life", "#store",
-    "#store-fault", "#store-shown", "#usage", "quorate-update",
-))  # fmt: skip
+OWN_NAMES = frozenset(
+    (
+        "#disabled-parts",
+        "#faulty-links",
+        "#left-running",
+        "#link-faults",
+        "#reload",
+        "#scheduler-fails",
+        "#signs-of-life",
+        "#store",
+        "#store-fault",
+        "#store-shown",
+        "#usage",
+        "quorate-update",
+    )
+)
 _CHOSEN = "chosen"  # marks a member's pair that is private because a member asked for it; earlier releases did not note who had asked
 _PUBLIC = tuple(f"transient_attributes/{kind}" for kind in status.SET_TYPES)
 
@@ -55,7 +67,9 @@ def is_private_on(cib: Cib, node: str, name: str) -> bool:
     return _pair(cib, node, name) is not None or bool(_pairs_of_members(cib, (status.PRIVATE,), name))
 
 
-def set_attribute(cib: Cib, node: str, name: str, value: str | None, set_type: str, set_id: str | None, *, asks_private: bool) -> bool:
+def set_attribute(
+    cib: Cib, node: str, name: str, value: str | None, set_type: str, set_id: str | None, *, asks_private: bool
+) -> bool:
     """Set or delete (None) an attribute, in private or in public, by the rule `MEMBERS_PRIVACY`. Return whether anything changed."""
     is_remote = _is_remote(cib, status.find_node_state(cib, node), node)
     hidden = _pairs_of_members(cib, (status.PRIVATE,), name)
@@ -74,8 +88,12 @@ def set_attribute(cib: Cib, node: str, name: str, value: str | None, set_type: s
 
 def publish_hidden_by_remotes(cib: Cib) -> None:
     """Make the members' attributes public again that an earlier release may have hidden on a remote node's request."""
-    remotes = [state for state in cib.status.iterchildren("node_state") if _is_remote(cib, state, state.get("uname", ""))]
-    names = {pair.get("name", "") for state in remotes for pair in state.iterfind(f"{status.PRIVATE}/nvpair")} - OWN_NAMES
+    remotes = [
+        state for state in cib.status.iterchildren("node_state") if _is_remote(cib, state, state.get("uname", ""))
+    ]
+    names = {
+        pair.get("name", "") for state in remotes for pair in state.iterfind(f"{status.PRIVATE}/nvpair")
+    } - OWN_NAMES
     hidden: dict[str, list[Element]] = {}
     for state in _states_of_members(cib) if names else ():
         for pair in state.iterfind(f"{status.PRIVATE}/nvpair"):
@@ -98,7 +116,9 @@ def _is_remote(cib: Cib, state: Element | None, node: str) -> bool:
 
 
 def _states_of_members(cib: Cib) -> list[Element]:
-    return [state for state in cib.status.iterchildren("node_state") if not _is_remote(cib, state, state.get("uname", ""))]
+    return [
+        state for state in cib.status.iterchildren("node_state") if not _is_remote(cib, state, state.get("uname", ""))
+    ]
 
 
 def _pairs_of_members(cib: Cib, parts: tuple[str, ...], name: str) -> list[Element]:
@@ -140,7 +160,11 @@ def delete_private(cib: Cib, node: str, pattern: str) -> bool:
 @contextmanager
 def private_aside(cib: Cib) -> Iterator[None]:
     """The status section as others see it. Back they go to where they were, on the nodes that are still there."""
-    own = [(state.get("uname", ""), state.index(part), part) for state in cib.status for part in state.iterchildren(status.PRIVATE)]
+    own = [
+        (state.get("uname", ""), state.index(part), part)
+        for state in cib.status
+        for part in state.iterchildren(status.PRIVATE)
+    ]
     for _, _, part in own:
         detach(part)
     try:

@@ -43,7 +43,10 @@ def remote_names(cib: Cib) -> frozenset[str]:
     known = cib.derived.get(_KEY)
     if known is None or known[0] != cib.configuration_changes:
         resources = cib.section("resources")
-        known = cib.derived[_KEY] = (cib.configuration_changes, frozenset(names_in(resources) if resources is not None else ()))
+        known = cib.derived[_KEY] = (
+            cib.configuration_changes,
+            frozenset(names_in(resources) if resources is not None else ()),
+        )
     assert isinstance(known[1], frozenset)
     return known[1]
 
@@ -57,7 +60,9 @@ def connected_in(resources: Element) -> list[str]:
     """The remote nodes alone: those that a fence device switches off."""
     templates = {each.get("id") for each in resources.iter("template") if is_connection_element(each)}
     primitives = resources.iter("primitive")
-    return [each.get("id", "") for each in primitives if is_connection_element(each) or each.get("template") in templates]
+    return [
+        each.get("id", "") for each in primitives if is_connection_element(each) or each.get("template") in templates
+    ]
 
 
 def remote_nodes(cib: Cib) -> tuple[str, ...]:
@@ -71,7 +76,11 @@ def names_in(resources: Element) -> list[str]:
     above it."""
     found = connected_in(resources)
     pairs = resources.iterfind(".//meta_attributes/nvpair")
-    return found + [value for pair in pairs if pair.get("name") == GUEST and (value := pair.get("value"))] + nodes_in(resources)
+    return (
+        found
+        + [value for pair in pairs if pair.get("name") == GUEST and (value := pair.get("value"))]
+        + nodes_in(resources)
+    )
 
 
 def mark_connected(cib: Cib, name: str) -> None:

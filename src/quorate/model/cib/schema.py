@@ -102,7 +102,11 @@ def _check_root(cib: Cib) -> list[Flaw]:
     reports = _check_shape(root, ROOT)
     schema = root.get("validate-with")
     if schema is None or SCHEMA_NAMES.fullmatch(schema) is None:
-        what = say("configuration.schema-missing") if schema is None else say("configuration.schema-unknown", schema=schema)
+        what = (
+            say("configuration.schema-missing")
+            if schema is None
+            else say("configuration.schema-unknown", schema=schema)
+        )
         reports.append(_report(root, "cib-schema", what, say("configuration.set-schema")))
     return reports
 
@@ -127,7 +131,9 @@ def _check_shape(element: Element, shape: Shape) -> list[Flaw]:
             remedy = say("configuration.known-none")
             if shape.attributes:
                 remedy = say("configuration.known-attributes", names=tuple(sorted(shape.attributes)))
-            reports.append(_report(element, "cib-attribute", say("configuration.attribute", name=name, value=value), remedy))
+            reports.append(
+                _report(element, "cib-attribute", say("configuration.attribute", name=name, value=value), remedy)
+            )
         elif not kind.matches(value):
             remedy = say("configuration.must-be", name=name, kind=kind.text)
             reports.append(_report(element, "cib-value", say("configuration.value", name=name, value=value), remedy))
@@ -210,7 +216,6 @@ def _dangling(referrer: Element, id: str) -> Flaw:
 _LOOSE = frozenset({"obj_ref"})
 
 
-# ---- upgrade ---------------------------------------------------------------------------------------------------------
 # Bringing a configuration to the newest schema this program writes.
 # Old spellings that the grammar still accepts (master, roles Master and Slave) stay: they mean the same. Changed is what newer schemas
 # refuse: access control lists of the first kind, old names of cluster options, `requires` on operations. Source: Pacemaker Explained,

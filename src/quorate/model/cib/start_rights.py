@@ -26,7 +26,13 @@ def requires_nothing(cib: Cib, resource: str) -> bool:
     element = cib.find_id(resource.partition(":")[0])
     if element is None:
         return False
-    for owner in (element, *element.iterancestors("group", "clone", "master", "bundle"), *cib.configuration.iterfind("rsc_defaults")):
-        if values := {pair.get("value", "").lower() for pair in owner.iterfind("meta_attributes/nvpair[@name='requires']")}:
+    for owner in (
+        element,
+        *element.iterancestors("group", "clone", "master", "bundle"),
+        *cib.configuration.iterfind("rsc_defaults"),
+    ):
+        if values := {
+            pair.get("value", "").lower() for pair in owner.iterfind("meta_attributes/nvpair[@name='requires']")
+        }:
             return NOTHING in values
     return False

@@ -66,9 +66,6 @@ _sets_by_tag = _elements("transient_attributes/*[local-name()=$set]")
 _configured_node = _elements("configuration/nodes/node[@uname=$name]")
 
 
-# ---- node states ------------------------------------------------------------------------------------------------
-
-
 def find_node_state(cib: Cib, name: str) -> Element | None:
     return next((state for state in cib.status.iterchildren("node_state") if state.get("uname") == name), None)
 
@@ -175,9 +172,6 @@ def _set(element: Element, attribute: str, value: str | None) -> bool:
     return True
 
 
-# ---- operation history --------------------------------------------------------------------------------------------
-
-
 def transition_target(key: str) -> int | None:
     """The expected return code in a transition key "ACTION:TRANSITION:TARGETRC:UUID"; None if it is no such key."""
     parts = key.split(":", 3)
@@ -211,16 +205,26 @@ def record_pending(cib: Cib, request: ActionRequest, feature_set: str = FEATURE_
         return False
     digest = request_digest(request)
     values = _operation_values(
-        resource=request.resource, operation=request.operation, interval_ms=request.interval_ms, key=request.key,
-        feature_set=feature_set, rc=RC_UNKNOWN, status=PENDING, reason="", executor=request.executor, call_id=-1,
-    )  # fmt: skip
+        resource=request.resource,
+        operation=request.operation,
+        interval_ms=request.interval_ms,
+        key=request.key,
+        feature_set=feature_set,
+        rc=RC_UNKNOWN,
+        status=PENDING,
+        reason="",
+        executor=request.executor,
+        call_id=-1,
+    )
     if at:
         values |= {"last-rc-change": str(at)}
     values |= {"exec-time": "0", "queue-time": "0"}
     values |= _migration(request.operation, request.meta.get("migrate_source"), request.meta.get("migrate_target"))
     values |= {"op-digest": digest}
     resource = _resource(cib, request.node, request.resource, request.agent_class, request.provider, request.agent)
-    if bundles.NODE in request.meta and "container" in request.meta:  # when the replica is deleted, nothing else says what it led into
+    if (
+        bundles.NODE in request.meta and "container" in request.meta
+    ):  # when the replica is deleted, nothing else says what it led into
         resource.set("container", request.meta["container"])
     identity = _plain_id(request.resource, request.operation, request.interval_ms)
     return _write_operation(resource, identity, values)
@@ -241,10 +245,17 @@ def record_result(cib: Cib, result: ActionResult, feature_set: str = FEATURE_SET
         operation = "start" if result.status == COMPLETE else "monitor"
     failed = has_failed(result.rc, result.status, result.key)
     values = _operation_values(
-        resource=result.resource, operation=operation, interval_ms=interval_ms, key=result.key,
-        feature_set=feature_set, rc=result.rc, status=result.status, reason=result.reason if failed else "",
-        executor=result.executor, call_id=result.call_id,
-    )  # fmt: skip
+        resource=result.resource,
+        operation=operation,
+        interval_ms=interval_ms,
+        key=result.key,
+        feature_set=feature_set,
+        rc=result.rc,
+        status=result.status,
+        reason=result.reason if failed else "",
+        executor=result.executor,
+        call_id=result.call_id,
+    )
     changed_at = (result.changed_at or result.started_at) if interval_ms else (result.started_at or result.changed_at)
     values |= {
         "last-rc-change": str(changed_at),
@@ -313,9 +324,18 @@ def request_digest(request: ActionRequest, without: Collection[str] = ()) -> str
 
 
 def _operation_values(
-    *, resource: str, operation: str, interval_ms: int, key: str, feature_set: str, rc: int, status: int, reason: str,
-    executor: str, call_id: int,
-) -> dict[str, str]:  # fmt: skip
+    *,
+    resource: str,
+    operation: str,
+    interval_ms: int,
+    key: str,
+    feature_set: str,
+    rc: int,
+    status: int,
+    reason: str,
+    executor: str,
+    call_id: int,
+) -> dict[str, str]:
     return {
         "operation_key": f"{resource}_{operation}_{interval_ms}",
         "operation": operation,
@@ -472,9 +492,6 @@ def _drop_pending(resource: Element, identity: str) -> bool:
     return bool(found)
 
 
-# ---- failures -------------------------------------------------------------------------------------------------------
-
-
 def knows_failure(cib: Cib, result: ActionResult) -> bool:
     """Whether this is the failure of a recurring operation that is recorded already, told in other words."""
     resource = find_history(cib, result.node, result.resource) if result.interval_ms else None
@@ -500,7 +517,9 @@ def count_failure(cib: Cib, result: ActionResult) -> bool:
         return False
     suffix = _failure_suffix(result.resource, result.operation, result.interval_ms)
     count = INFINITY if fatal else _score(get_attribute(cib, result.node, f"fail-count-{suffix}")) + 1
-    at = str((result.started_at or result.changed_at) + result.execution_ms // 1000)  # it is as old as the operation's end
+    at = str(
+        (result.started_at or result.changed_at) + result.execution_ms // 1000
+    )  # it is as old as the operation's end
     changed = set_attribute(cib, result.node, f"fail-count-{suffix}", _score_text(count))
     return set_attribute(cib, result.node, f"last-failure-{suffix}", at) or changed
 
@@ -553,9 +572,6 @@ def _same_interval(operation: Element, interval_ms: int) -> bool:
         return parse_interval_ms(operation.get("interval"), 0) == interval_ms
     except ValueError:
         return False
-
-
-# ---- transient attributes -----------------------------------------------------------------------------------------
 
 
 def get_attribute(cib: Cib, node: str, name: str, set_type: str = "instance_attributes") -> str | None:

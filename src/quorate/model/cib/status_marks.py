@@ -1,4 +1,5 @@
-"""The marks that quorate adds to Pacemaker's status section: what is under way, was never seen or is sought, and why an operation failed.
+"""The marks that quorate adds to Pacemaker's status section: what is under way, was never seen or is
+sought, and why an operation failed.
 """
 
 from __future__ import annotations
@@ -11,7 +12,6 @@ from quorate.model.words import readable
 
 from .document import Element
 
-# ---- under way -------------------------------------------------------------------------------------------------------
 # How the status section marks an operation that its own cluster has asked for and that has not ended.
 # Pacemaker writes such entries, too, but from an executor that may have lost them; ours stands in the log and has exactly one end. The
 # scheduler counts on that, so it must be able to tell them apart.
@@ -19,7 +19,6 @@ from .document import Element
 ORIGIN = "quorate"  # the value of crm-debug-origin, which is free text for people in Pacemaker's format
 
 
-# ---- never seen ------------------------------------------------------------------------------------------------------
 # What was never seen to run on a node: the probe after its boot failed, and perhaps the stop after that.
 # An agent may need something that starts later than the cluster: a daemon, a mount. That it fails is then no reason to think that the
 # resource runs there, least of all while it runs on another node. The records of such a probe and such a stop say so. They can, because
@@ -28,10 +27,20 @@ ORIGIN = "quorate"  # the value of crm-debug-origin, which is free text for peop
 
 FOLLOWED = "followed-since-boot"  # attribute of a node_state
 UNSEEN = "never-seen"  # attribute of a record
-RESTING = "never-seen-before"  # in its place while a member of an earlier release is here: only the scheduler goes by it
-ASKED, ASKED_AT = "asked-again", "asked-at"  # of the same: how often since its stop has failed; when last, in seconds of the DC's clock
-ENDS_DOUBT = "ends_doubt"  # meta attribute of a stop or a probe whose success ends the doubt: a new plan is made after it
-HERE, ELSEWHERE = "here", "served-elsewhere"  # its values; the second: while the node was asked to stop it, another one served with it
+RESTING = (
+    "never-seen-before"  # in its place while a member of an earlier release is here: only the scheduler goes by it
+)
+ASKED, ASKED_AT = (
+    "asked-again",
+    "asked-at",
+)  # of the same: how often since its stop has failed; when last, in seconds of the DC's clock
+ENDS_DOUBT = (
+    "ends_doubt"  # meta attribute of a stop or a probe whose success ends the doubt: a new plan is made after it
+)
+HERE, ELSEWHERE = (
+    "here",
+    "served-elsewhere",
+)  # its values; the second: while the node was asked to stop it, another one served with it
 
 
 def mark_of(record: Element) -> str | None:
@@ -48,7 +57,6 @@ def served_elsewhere(history: Element) -> bool:
     return never_seen(history) and any(record.get(UNSEEN) == ELSEWHERE for record in history.iterchildren("lrm_rsc_op"))
 
 
-# ---- sought ----------------------------------------------------------------------------------------------------------
 # What has been forgotten of a resource on a node, although it may run there.
 # What is configured is looked for wherever nothing is known of it. What was deleted or renamed while it ran is looked for by nobody, and
 # the record that is taken away may have been the last word of it. So its history stays as an empty `lrm_resource` with a mark, until the
@@ -83,7 +91,6 @@ def note_record(resource: Element) -> None:
         del resource.attrib[SOUGHT]
 
 
-# ---- exit reasons ----------------------------------------------------------------------------------------------------
 # Why an operation has failed, in its record in the status section: Pacemaker's `exit-reason` in English, and beside it the same with its
 # code, so that it can be told in other languages.
 # What an agent has written itself has no code. Nor has what members of earlier releases, or Pacemaker, have written.

@@ -28,7 +28,9 @@ def objection(cib: Cib, xml: bytes | None) -> tuple[Sentence, bool] | None:
         return None  # who applies it says what is wrong with it
     known = {id for id, _ in (*_found(cib.configuration), *dlm_daemons(cib.configuration))}
     found = [*((id, what, True) for id, what in _found(top)), *((id, what, False) for id, what in dlm_daemons(top))]
-    return next(((say("flaws.at", place=id, problem=what), rests) for id, what, rests in found if id not in known), None)
+    return next(
+        ((say("flaws.at", place=id, problem=what), rests) for id, what, rests in found if id not in known), None
+    )
 
 
 def unsupported(cib: Cib) -> tuple[tuple[str, Sentence], ...]:
@@ -43,7 +45,6 @@ def _found(top: Element) -> Iterator[tuple[str, Sentence]]:
             yield primitive.get("id") or "", say("configuration.in-bundle")
 
 
-# ---- the distributed lock manager ------------------------------------------------------------------------------------
 # Resources that are the kernel's distributed lock manager (DLM), or need it. It does not work with quorate (docs/compatibility.md).
 # dlm_controld needs Corosync, and has a lost node fenced through a socket of Pacemaker's fencer. Without an answer there, its locks wait
 # for ever, and so does each file system that uses them, on all nodes.
@@ -72,7 +73,11 @@ def _need(resource: Element) -> str:
     """The word of the configuration by which it shows; "" for none."""
     agent = resource.get("type", "")
     given = {pair.get("name"): pair.get("value", "") for pair in resource.iterfind("instance_attributes/nvpair")}
-    if agent == "Filesystem" and given.get("fstype") in ("gfs2", "ocfs2") and "lock_nolock" not in given.get("options", ""):
+    if (
+        agent == "Filesystem"
+        and given.get("fstype") in ("gfs2", "ocfs2")
+        and "lock_nolock" not in given.get("options", "")
+    ):
         return f"fstype={given['fstype']}"
     if agent == "LVM-activate" and given.get("vg_access_mode") in ("lvmlockd", "clvmd"):
         return f"vg_access_mode={given['vg_access_mode']}"

@@ -31,7 +31,11 @@ def holder(updates: Updates | None) -> bytes:
     if updates is not None:
         run = updates.run
         preferred = " ".join(f"{service}={node}" for service, node in run.preferred) if run is not None else ""
-        for name, value in ((SET, updates.text), (_EMPTIED, run.emptied if run is not None else ""), (_PREFERRED, preferred)):
+        for name, value in (
+            (SET, updates.text),
+            (_EMPTIED, run.emptied if run is not None else ""),
+            (_PREFERRED, preferred),
+        ):
             etree.SubElement(made, "nvpair", id=f"{SET}-{name}", name=name, value=value)
     return etree.tostring(made)
 
@@ -77,7 +81,9 @@ def preferred(root: Element) -> list[tuple[str, str]]:
     """(service, node) for each node that an update prefers for a service, from either kind of document."""
     own = [pair.partition("=")[::2] for pair in _value(root.find("configuration/crm_config"), _PREFERRED).split()]
     states = root.iterfind(f"status/node_state[@{_PREFERRED}]")
-    return own or [(service, state.get("uname", "")) for state in states for service in state.get(_PREFERRED, "").split()]
+    return own or [
+        (service, state.get("uname", "")) for state in states for service in state.get(_PREFERRED, "").split()
+    ]
 
 
 @contextmanager

@@ -27,9 +27,6 @@ def is_reserved(name: str) -> bool:
     return name.startswith(RESERVED)
 
 
-# ---- program -> engine ------------------------------------------------------------------------------------------
-
-
 class GroupJoin(msgspec.Struct, frozen=True, kw_only=True, tag="group-join"):
     """A program's first request: join this group. One connection is one member of one group; one member for each node and group."""
 
@@ -44,9 +41,6 @@ class GroupSend(msgspec.Struct, frozen=True, kw_only=True, tag="group-send"):
 
 
 GroupRequest = Union[GroupJoin, GroupSend]
-
-
-# ---- engine -> program ------------------------------------------------------------------------------------------
 
 
 class GroupView(msgspec.Struct, frozen=True, kw_only=True, tag="group-view"):
@@ -81,9 +75,6 @@ class GroupEnded(msgspec.Struct, frozen=True, kw_only=True, tag="group-ended"):
 
 
 GroupEvent = Union[GroupView, GroupMessage, GroupLost, GroupEnded]
-
-
-# ---- in the order -----------------------------------------------------------------------------------------------
 
 
 class _Enveloped(msgspec.Struct, frozen=True, array_like=True, gc=False):

@@ -47,9 +47,6 @@ class View(msgspec.Struct, frozen=True, kw_only=True):
     vetoed: bool = False
 
 
-# ---- engine -> manager ------------------------------------------------------------------------------------------
-
-
 class ViewChanged(msgspec.Struct, frozen=True, kw_only=True, tag="view"):
     view: View
 
@@ -70,7 +67,9 @@ class SubmissionLost(msgspec.Struct, frozen=True, kw_only=True, tag="lost"):
     cause: str
 
 
-ENGINE_ENDED = frozenset({"the peer restarted", "the peer said good-bye"})  # causes of a link that is down: the peer's machine lives
+ENGINE_ENDED = frozenset(
+    {"the peer restarted", "the peer said good-bye"}
+)  # causes of a link that is down: the peer's machine lives
 
 
 class LinkChanged(msgspec.Struct, frozen=True, kw_only=True, tag="link"):
@@ -170,9 +169,6 @@ EngineEvent = Union[
     SettingsHeard,
     EngineGone,
 ]
-
-
-# ---- manager -> engine ------------------------------------------------------------------------------------------
 
 
 class Join(msgspec.Struct, frozen=True, kw_only=True, tag="join"):

@@ -31,7 +31,9 @@ from quorate.model.decoding import decoded
 MAGIC: Final = 0x51  # "Q"
 VERSION_OLDEST: Final = 1
 VERSION_NEWEST: Final = 2
-LARGE_BLOCKS_SINCE: Final = 2  # packets of this version may be larger than a frame, and then come in parts (host/engine/parts.py)
+LARGE_BLOCKS_SINCE: Final = (
+    2  # packets of this version may be larger than a frame, and then come in parts (host/engine/parts.py)
+)
 PACKET_BYTES_MAX: Final = 8192  # body; control packets of many nodes may exceed an Ethernet frame, IP fragments them
 RUN_MASK: Final = (1 << 63) - 1
 

@@ -93,7 +93,11 @@ def ways_to_fence(
 ) -> list[tuple[Device, ...]]:
     """Levels that may work, else single devices; of each way all devices are needed, and one of them ends the node. A device that has to be
     asked whom it can fence may know the node."""
-    return [way for way in _named_ways(cib, node, devices, has_watchdogs=has_watchdogs) if not way or may_end(way, cib, node)]
+    return [
+        way
+        for way in _named_ways(cib, node, devices, has_watchdogs=has_watchdogs)
+        if not way or may_end(way, cib, node)
+    ]
 
 
 def ending_nobody(cib: Cib, devices: Sequence[Device]) -> list[tuple[Device, Lack]]:
@@ -111,7 +115,9 @@ def ending_nobody(cib: Cib, devices: Sequence[Device]) -> list[tuple[Device, Lac
     return list(found.values())
 
 
-def _named_ways(cib: Cib, node: str, devices: Sequence[Device], *, has_watchdogs: bool = False) -> list[tuple[Device, ...]]:
+def _named_ways(
+    cib: Cib, node: str, devices: Sequence[Device], *, has_watchdogs: bool = False
+) -> list[tuple[Device, ...]]:
     """The ways to fence a node that the configuration names, also those that would end nobody. An empty one is the node's own watchdog."""
     known = {device.id: device for device in devices}
     there = {*known, _WATCHDOG} if has_watchdogs else set(known)
@@ -149,13 +155,19 @@ def _unfenceable(
         if not others or any(others.difference(*(device.banned for device in way)) for way in ways):
             return None
         names = tuple(sorted({device.id for way in ways for device in way}))
-        return Unfenceable(node=node, why=say("devices.banned", devices=names), remedy=say("devices.let-run", node=node))
+        return Unfenceable(
+            node=node, why=say("devices.banned", devices=names), remedy=say("devices.let-run", node=node)
+        )
     levels = topology(cib, node, node_attributes(cib, node))
     if has_watchdogs and not levels:
         return None
     if named := [way for way in _named_ways(cib, node, devices) if way]:
         names = tuple(sorted({device.id for way in named for device in way}))
-        return Unfenceable(node=node, why=say("devices.ends-nobody", devices=names), remedy=say("devices.give-one-that-ends", node=node))
+        return Unfenceable(
+            node=node,
+            why=say("devices.ends-nobody", devices=names),
+            remedy=say("devices.give-one-that-ends", node=node),
+        )
     if levels:
         return Unfenceable(node=node, why=say("devices.no-level"), remedy=say("devices.name-in-levels", node=node))
     mapped = [device.id for device in devices if "pcmk_host_map" in device.options]

@@ -23,8 +23,13 @@ from quorate.model.sentences import Sentence, say
 
 from .devices import Device
 
-UNGUARDED = "#disk-unguarded"  # transient attribute: agents that may take this node's disks away, and nothing here notices it
-GUARDS = {"fence_scsi": "fence_scsi_check", "fence_mpath": "fence_mpath_check"}  # agent -> what the watchdog's script begins with
+UNGUARDED = (
+    "#disk-unguarded"  # transient attribute: agents that may take this node's disks away, and nothing here notices it
+)
+GUARDS = {
+    "fence_scsi": "fence_scsi_check",
+    "fence_mpath": "fence_mpath_check",
+}  # agent -> what the watchdog's script begins with
 WATCHDOG_SCRIPTS = "/etc/watchdog.d"
 
 
@@ -87,7 +92,6 @@ def said_of(agent: str, lack: Lack) -> Sentence:
     return say(lack.value, agent=agent)
 
 
-# ---- names -----------------------------------------------------------------------------------------------------------
 # Names of fence agents, to tell a misspelt one from one whose package is not here. Source: the fence-agents project, and quorate's own.
 
 PREFIX = "fence_"

@@ -148,7 +148,9 @@ class Device(msgspec.Struct, frozen=True, kw_only=True):
             argument = self.options.get("pcmk_host_argument", "")
             if argument != "none" and (argument or facts.port_parameter):
                 name = argument or facts.port_parameter
-                if self.parameters.get(name, "dynamic").lower() == "dynamic":  # a fixed port= means a device for one node
+                if (
+                    self.parameters.get(name, "dynamic").lower() == "dynamic"
+                ):  # a fixed port= means a device for one node
                     given[name] = self.alias(node)
         return given
 
@@ -168,9 +170,6 @@ def too_late(action: str, timeout_ms: int, errors: str = "") -> Sentence:
     if why:
         return say("reasons.late-after-why", seconds=seconds, why=why, option=option)
     return say("reasons.late-after", seconds=seconds, option=option)
-
-
-# ---- reading the configuration --------------------------------------------------------------------------------------
 
 
 def read_devices(cib: Cib) -> tuple[Device, ...]:
@@ -212,7 +211,9 @@ def for_agent(pairs: Mapping[str, str]) -> dict[str, str]:
     return {
         name: value
         for name, value in pairs.items()
-        if not is_of_every_device(name) and not name.startswith("CRM_meta_") and name not in ("crm_feature_set", "action", "priority")
+        if not is_of_every_device(name)
+        and not name.startswith("CRM_meta_")
+        and name not in ("crm_feature_set", "action", "priority")
     }
 
 
@@ -301,9 +302,6 @@ def _integer(text: str | None, default: int = 0) -> int:
     return default if value is None else value
 
 
-# ---- topology -------------------------------------------------------------------------------------------------------
-
-
 def topology(cib: Cib, target: str, attributes: Mapping[str, str]) -> tuple[tuple[str, ...], ...]:
     """The levels for `target`, lowest index first: each the ids of devices of which all must succeed. Empty: none
     apply.
@@ -352,9 +350,6 @@ def node_attributes(cib: Cib, node: str) -> dict[str, str]:
     return found | status.attributes(cib, node)
 
 
-# ---- where a device runs, what an agent is --------------------------------------------------------------------------
-
-
 def running_on(cib: Cib, device: str) -> tuple[str, ...]:
     """Nodes on which the device's resource is started, by the history; in the order of the status section."""
     return tuple(node for node in status.node_names(cib) if _is_started(cib, node, device))
@@ -365,7 +360,9 @@ def is_starting(cib: Cib, device: str) -> bool:
     states = (status.find_node_state(cib, node) for node in status.node_names(cib))
     records = [record for state in states for record in _records(state, device)]
     has_failed = any((record.get("id") or "").endswith("_last_failure_0") for record in records)
-    return not has_failed and any(record.get("operation") == "start" and record.get("op-status") == "-1" for record in records)
+    return not has_failed and any(
+        record.get("operation") == "start" and record.get("op-status") == "-1" for record in records
+    )
 
 
 def _is_started(cib: Cib, node: str, device: str) -> bool:

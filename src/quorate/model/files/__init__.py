@@ -11,7 +11,9 @@ BYTES_MAX = 255  # of Linux
 
 def is_name(text: str) -> bool:
     """Whether it names one file of a folder, and can be no other place."""
-    return text not in ("", ".", "..") and not {"/", "\0"} & set(text) and len(text.encode(errors="replace")) <= BYTES_MAX
+    return (
+        text not in ("", ".", "..") and not {"/", "\0"} & set(text) and len(text.encode(errors="replace")) <= BYTES_MAX
+    )
 
 
 def is_below(text: str) -> bool:

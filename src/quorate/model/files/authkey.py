@@ -76,7 +76,9 @@ def parse(text: str, source: str) -> tuple[AuthKey, ...]:
     if not keys:
         raise AuthKeyError(source, with_remedy(say("keys.none"), say("keys.make")))
     if len(keys) > KEYS_MAX:
-        raise AuthKeyError(source, with_remedy(say("keys.too-many", count=len(keys), most=KEYS_MAX), say("keys.remove-oldest")))
+        raise AuthKeyError(
+            source, with_remedy(say("keys.too-many", count=len(keys), most=KEYS_MAX), say("keys.remove-oldest"))
+        )
     if len(keys) == 2 and is_newer(keys[1].epoch, keys[0].epoch):
         keys.reverse()
     return tuple(keys)

@@ -83,16 +83,18 @@ class DetectorFile(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
 
 def parse(data: bytes, source: str) -> DetectorFile:
     """Read detect.toml. Raises SettingsError."""
-    return toml_file.read(
-        data, source, DetectorFile, _examine, remedy=say("detector.print-example")
-    )
+    return toml_file.read(data, source, DetectorFile, _examine, remedy=say("detector.print-example"))
 
 
 def _examine(file: DetectorFile) -> Iterator[toml_file.Finding]:
     if not 1 <= len(file.nodes) <= NODES_MAX:
         yield ("nodes",), say("detector.many-nodes", count=len(file.nodes)), say("detector.list-nodes", most=NODES_MAX)
     if len(file.addresses) > ADDRESSES_MAX:
-        yield ("addresses",), say("detector.many-addresses", count=len(file.addresses)), say("detector.list-at-most", most=ADDRESSES_MAX)
+        yield (
+            ("addresses",),
+            say("detector.many-addresses", count=len(file.addresses)),
+            say("detector.list-at-most", most=ADDRESSES_MAX),
+        )
     if file.alarm and not file.alarm[0].startswith("/"):
         yield ("alarm",), say("detector.no-path", value=file.alarm[0]), say("detector.begin-without-shell")
     names: set[str] = set()
@@ -108,7 +110,11 @@ def _examine(file: DetectorFile) -> Iterator[toml_file.Finding]:
     for number, floating in enumerate(file.addresses):
         place = ("addresses", number)
         if not _is_address(floating.address):
-            yield (*place, "address"), say("detector.no-address", value=floating.address), say("detector.without-prefix")
+            yield (
+                (*place, "address"),
+                say("detector.no-address", value=floating.address),
+                say("detector.without-prefix"),
+            )
         if floating.primary and floating.primary not in names:
             yield (*place, "primary"), say("detector.no-node", node=floating.primary), say("detector.name-node")
         if floating.address in seen:

@@ -169,7 +169,10 @@ def _counted(given: str, *, is_hexadecimal: bool) -> Iterator[dict[str, str]]:
     end = values[-1]
     start = values[0] if len(values) > 1 else (1 if end > 0 else -1)
     step = values[1] if len(values) == 3 else (1 if end >= start else -1)
-    return ({name: f"{value:x}" if is_hexadecimal else str(value)} for value in range(start, end + (1 if step > 0 else -1), step))
+    return (
+        {name: f"{value:x}" if is_hexadecimal else str(value)}
+        for value in range(start, end + (1 if step > 0 else -1), step)
+    )
 
 
 def _listed(given: str) -> Iterator[dict[str, str]]:
@@ -378,7 +381,9 @@ def _state(value: str, former: str, statement: _Statement, reading: _Reading) ->
 def _number(value: str, lowest: int, highest: int, statement: _Statement, reading: _Reading) -> int | None:
     if value.isascii() and value.isdecimal() and lowest <= int(value[:6]) <= highest:
         return int(value)
-    reading.problem(statement.line, say("vrrp.out-of-range", name=statement.words[0], value=value, least=lowest, most=highest))
+    reading.problem(
+        statement.line, say("vrrp.out-of-range", name=statement.words[0], value=value, least=lowest, most=highest)
+    )
     return None
 
 

@@ -36,7 +36,11 @@ class Mistake(msgspec.Struct, frozen=True, kw_only=True):
     def said(self) -> Sentence:
         """The whole sentence."""
         place = say("flaws.line-of", element=self.source, line=self.line) if self.line else self.source
-        return say("flaws.at", place=place, problem=say("flaws.at", place=self.key, problem=self.advice) if self.key else self.advice)
+        return say(
+            "flaws.at",
+            place=place,
+            problem=say("flaws.at", place=self.key, problem=self.advice) if self.key else self.advice,
+        )
 
     @property
     def advice(self) -> Said:
@@ -62,7 +66,9 @@ def lines_of(text: str) -> dict[Path, int]:
     place: Path = ()
     for number, line in enumerate(text.splitlines(), start=1):
         if header := _HEADER.match(line):
-            place = _place(tuple(part.strip('" ') for part in header[2].split(".", _DEPTH_MAX)), header[1] == "[[", counts)
+            place = _place(
+                tuple(part.strip('" ') for part in header[2].split(".", _DEPTH_MAX)), header[1] == "[[", counts
+            )
             lines.setdefault(place, number)
         elif entry := _ENTRY.match(line):
             lines.setdefault((*place, entry[1]), number)

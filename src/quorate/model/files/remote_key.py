@@ -42,7 +42,8 @@ def derived(keys: Iterable[AuthKey], cluster: str, node: str) -> RemoteKey:
 def render(key: RemoteKey) -> str:
     lines = [f"# Key of the remote node {key.node}. Keep it secret: owner root, mode 0600, on that machine only."]
     lines += [
-        f"remote {key.node} {each.epoch} {base64.b64encode(each.secret).decode()} {_check(key.node, each)}" for each in key.keys
+        f"remote {key.node} {each.epoch} {base64.b64encode(each.secret).decode()} {_check(key.node, each)}"
+        for each in key.keys
     ]
     return "\n".join(lines) + "\n"
 
@@ -57,7 +58,9 @@ def parse(text: str, source: str) -> RemoteKey:
         key = _parse_line(words)
         if key is None:
             problem = say("keys.of-cluster" if words[0] == "key" else "keys.not-of-remote")
-            raise AuthKeyError(say("flaws.line-of", element=source, line=number), with_remedy(problem, say("keys.make-remote-anew")))
+            raise AuthKeyError(
+                say("flaws.line-of", element=source, line=number), with_remedy(problem, say("keys.make-remote-anew"))
+            )
         found.append(key)
     if not found:
         raise AuthKeyError(source, with_remedy(say("keys.none"), say("keys.make-remote")))
@@ -67,7 +70,13 @@ def parse(text: str, source: str) -> RemoteKey:
 
 
 def _parse_line(words: list[str]) -> tuple[str, AuthKey] | None:
-    if len(words) != 5 or words[0] != "remote" or not words[2].isascii() or not words[2].isdecimal() or len(words[1]) > NAME_MAX:
+    if (
+        len(words) != 5
+        or words[0] != "remote"
+        or not words[2].isascii()
+        or not words[2].isdecimal()
+        or len(words[1]) > NAME_MAX
+    ):
         return None
     if not words[1].isprintable():
         return None

@@ -22,7 +22,8 @@ _MARKS = (  # the longer ones first: that of UTF-32 begins like that of UTF-16
     (codecs.BOM_UTF8, "utf-8-sig"),
 )
 _KEPT = lazy_pattern(  # texts of TOML in their four kinds of quotation marks, and comments
-    r"""(?P<kept>\"{3}[\s\S]*?\"{3}|'{3}[\s\S]*?'{3}|"(?:[^"\\\n]|\\.)*"|'[^'\n]*'|\#[^\n]*)|[^"'\#]+|["']""", re.VERBOSE
+    r"""(?P<kept>\"{3}[\s\S]*?\"{3}|'{3}[\s\S]*?'{3}|"(?:[^"\\\n]|\\.)*"|'[^'\n]*'|\#[^\n]*)|[^"'\#]+|["']""",
+    re.VERBOSE,
 )
 CONFIGURATION_BYTES_MAX = 1024 * 1024
 SECRET_EDGES = "\ufeff\r\n"  # as agents/alert/alerting.py has them

@@ -89,7 +89,9 @@ def read(
     except TooDeep as error:
         raise SettingsError([error.mistake]) from None
     except NotToml as error:
-        raise SettingsError([mistake((), say("mistakes.other-than-toml", error=str(error)), say("mistakes.correct-text"))]) from None
+        raise SettingsError(
+            [mistake((), say("mistakes.other-than-toml", error=str(error)), say("mistakes.correct-text"))]
+        ) from None
     try:
         value = msgspec.convert(raw, kind)
     except msgspec.ValidationError as error:
@@ -126,10 +128,18 @@ def _explained(error: str, kind: Any, remedy: Said) -> Finding:
     meant = _meant(inspect.type_info(kind), path)
     if unknown := re.search(r"unknown field `(.*)`", what):
         known = [field.encode_name for field in meant.fields] if isinstance(meant, inspect.StructType) else []
-        return (*path, unknown[1]), say("mistakes.no-key"), _one_of(unknown[1], known) or say("mistakes.correct-spelling")
+        return (
+            (*path, unknown[1]),
+            say("mistakes.no-key"),
+            _one_of(unknown[1], known) or say("mistakes.correct-spelling"),
+        )
     if missing := re.search(r"missing required field `(.*)`", what):
         name = missing[1]
-        todo = say("mistakes.add-table", name=name) if _is_table(_meant(meant, (name,))) else say("mistakes.add-key", name=name)
+        todo = (
+            say("mistakes.add-table", name=name)
+            if _is_table(_meant(meant, (name,)))
+            else say("mistakes.add-key", name=name)
+        )
         return path, say("mistakes.key-missing", name=name), todo
     if value := re.search(r"[Ii]nvalid enum value '?(.*?)'?$", what):
         known = [str(each) for each in meant.values] if isinstance(meant, inspect.LiteralType) else []

@@ -31,9 +31,6 @@ NOT_UP: Final = say("errands.not-up")
 WENT_AWAY: Final = say("errands.went-away")
 
 
-# ---- what may be asked of a node -------------------------------------------------------------------------------------
-
-
 class KeepSecrets(msgspec.Struct, frozen=True, kw_only=True, tag="keep-secrets"):
     """Keep these secrets. Answer: how many changed, as a number."""
 
@@ -161,10 +158,9 @@ class SeeOut(msgspec.Struct, frozen=True, kw_only=True, tag="see-out"):
     force: bool = False
 
 
-Work = Union[KeepSecrets, ReadSecret, AllSecrets, Collect, Examine, Fit, Follow, SeeOut, TakeFork, CouldStart, KeepDrills]
-
-
-# ---- on the local socket ---------------------------------------------------------------------------------------------
+Work = Union[
+    KeepSecrets, ReadSecret, AllSecrets, Collect, Examine, Fit, Follow, SeeOut, TakeFork, CouldStart, KeepDrills
+]
 
 
 class PeerRequest(msgspec.Struct, frozen=True, kw_only=True):
@@ -200,9 +196,6 @@ class PeerAnswers(msgspec.Struct, frozen=True, kw_only=True):
     node: str = ""
     problem: str = ""
     answers: dict[str, NodeAnswer] = {}
-
-
-# ---- between nodes ---------------------------------------------------------------------------------------------------
 
 
 class Ask(msgspec.Struct, frozen=True, kw_only=True, tag="ask"):

@@ -86,9 +86,6 @@ def decode(data: bytes) -> Message:
     return decoded(_messages, data)
 
 
-# ---- the code -------------------------------------------------------------------------------------------------------
-
-
 def new_code(choose: Callable[[str], str]) -> str:
     """`choose` takes one letter of a text by chance (`secrets.choice`)."""
     letters = "".join(choose(ALPHABET) for _ in range(CODE_LETTERS))
@@ -103,9 +100,6 @@ def read_code(typed: str) -> bytes:
     if len(letters) != CODE_LETTERS:
         raise SaidError(say("enrolment.code-length", count=len(letters), wanted=CODE_LETTERS))
     return letters.encode()
-
-
-# ---- the new node's file ---------------------------------------------------------------------------------------------
 
 
 def text_for(text: str, changes: Mapping[str, str]) -> str:

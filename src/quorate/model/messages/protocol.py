@@ -389,7 +389,9 @@ class NodePromise(msgspec.Struct, frozen=True, kw_only=True):
 
     node: str
     promise: Promise
-    failover_ms: int  # from the loss of the node until its services may start elsewhere without a fence device; 0: never
+    failover_ms: (
+        int  # from the loss of the node until its services may start elsewhere without a fence device; 0: never
+    )
     is_assumed: bool  # the node has not stated it, and follows the options as earlier releases do
 
 
@@ -430,7 +432,9 @@ class StatusReply(msgspec.Struct, frozen=True, kw_only=True, tag="status-reply")
     sentences: tuple[Sentence, ...] = ()
     losses: tuple[Loss, ...] = ()  # the last ones, the oldest first
     polled: tuple[str, ...] = ()  # services of this node of whose end it learns by their next monitor only
-    slow: tuple[tuple[str, Sentence], ...] = ()  # resources of which an action takes long on this node, with what it waits for
+    slow: tuple[
+        tuple[str, Sentence], ...
+    ] = ()  # resources of which an action takes long on this node, with what it waits for
     usage: tuple[NodeUsage, ...] = ()  # of the members that tell it
     updates: Updates | None = None  # None: not for this user, or a release that knows none
     update_stands: bool = False  # a node may act on them: they are committed, and all members know them

@@ -16,7 +16,10 @@ class RequestRights(msgspec.Struct, frozen=True, kw_only=True):
     share: Share = Share.NOTHING
 
 
-ROWS = tuple(RequestRights(request=getattr(protocol, name), what=rule.what, share=rule.share) for name, rule in MANAGER.requests.items())
+ROWS = tuple(
+    RequestRights(request=getattr(protocol, name), what=rule.what, share=rule.share)
+    for name, rule in MANAGER.requests.items()
+)
 OPEN_TO_RESTRICTED = tuple(row.request for row in ROWS if row.share is not Share.NOTHING)
 
 

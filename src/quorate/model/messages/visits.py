@@ -23,9 +23,6 @@ SESSION: Final = "session"
 TOKEN: Final = "token"
 
 
-# ---- of the console ---------------------------------------------------------------------------------------------------
-
-
 class Judge(msgspec.Struct, frozen=True, kw_only=True, tag="judge"):
     """Whose `proof` this is. Data: `Judged`."""
 
@@ -101,9 +98,6 @@ class Entered(msgspec.Struct, frozen=True, kw_only=True):
 
     cookie: str
     seconds: int
-
-
-# ---- of `quorate console open` ----------------------------------------------------------------------------------------
 
 
 class Open(msgspec.Struct, frozen=True, kw_only=True):

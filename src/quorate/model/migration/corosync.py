@@ -92,11 +92,10 @@ def _name_of(root: Section, cluster: str, differences: list[Difference]) -> str:
     given = root.merged("totem").values.get("cluster_name") or cluster or "cluster"
     name = _NOT_IN_NAMES.sub("-", given).strip("-._")[:64].rstrip("-._") or "cluster"
     if name != given:
-        differences.append(Difference(place="totem.cluster_name", what=say("migration.other-name", given=given, name=name)))
+        differences.append(
+            Difference(place="totem.cluster_name", what=say("migration.other-name", given=given, name=name))
+        )
     return name
-
-
-# ---- links and times ------------------------------------------------------------------------------------------------
 
 
 def _links(root: Section, members: Sequence[Member], differences: list[Difference]) -> Iterator[str]:
@@ -107,7 +106,9 @@ def _links(root: Section, members: Sequence[Member], differences: list[Differenc
     for ring in sorted({ring for each in members for ring in each.addresses}):
         missing = tuple(each.name for each in members if ring not in each.addresses)
         if missing:
-            differences.append(Difference(place=say("migration.ring", ring=ring), what=say("migration.ring-of-some", nodes=missing)))
+            differences.append(
+                Difference(place=say("migration.ring", ring=ring), what=say("migration.ring-of-some", nodes=missing))
+            )
             continue
         addresses = ", ".join(f"{_quoted(each.name)} = {_quoted(each.addresses[ring])}" for each in members)
         port = ports.get(str(ring)) or str(PORT_DEFAULT + ring)
@@ -119,7 +120,9 @@ def _token_ms(root: Section, count: int, source: str, differences: list[Differen
     totem = root.merged("totem").values
     given, more = totem.get("token"), totem.get("token_coefficient", str(_COEFFICIENT_DEFAULT))
     if given is None:
-        differences.append(Difference(place="totem.token", what=say("migration.token-default", token_ms=TOKEN_MS_DEFAULT)))
+        differences.append(
+            Difference(place="totem.token", what=say("migration.token-default", token_ms=TOKEN_MS_DEFAULT))
+        )
         return TOKEN_MS_DEFAULT
     if not given.isdecimal() or not more.isdecimal():
         raise cannot(source, say("migration.no-times"))
@@ -127,9 +130,6 @@ def _token_ms(root: Section, count: int, source: str, differences: list[Differen
     token_ms = min(max(wanted, TOKEN_MS_MIN), TOKEN_MS_MAX)
     differences.append(Difference(place="totem.token", what=say("migration.token", token_ms=token_ms)))
     return token_ms
-
-
-# ---- quorum ---------------------------------------------------------------------------------------------------------
 
 
 def _quorum(root: Section, members: Sequence[Member]) -> _Quorum:
@@ -206,9 +206,6 @@ def _other_quorum(given: Section, members: Sequence[Member], tell: Callable[[str
     for key in ("allow_downscale", "expected_votes_tracking"):
         if given.values.get(key, "0") != "0":
             tell(key, say("migration.no-downscale"))
-
-
-# ---- the rest -------------------------------------------------------------------------------------------------------
 
 
 def _rest(root: Section, members: Sequence[Member]) -> Iterator[Difference]:

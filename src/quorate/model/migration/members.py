@@ -58,7 +58,8 @@ def members_of(root: Section, known: KnownMembers) -> tuple[list[Member], list[D
     members = [_completed(each, votes, known) for each in found]
     differences = [
         Difference(
-            place=say("migration.node", node=each.name), what=say("migration.great-id", former=each.former_id, id=each.id)
+            place=say("migration.node", node=each.name),
+            what=say("migration.great-id", former=each.former_id, id=each.id),
         )
         for each in members
         if each.former_id != str(each.id)
@@ -194,5 +195,7 @@ def _check(members: list[Member], source: str) -> None:
             if address in taken:
                 if taken[address] == member.name:
                     raise cannot(source, say("migration.address-of-two-links", node=member.name, address=address))
-                raise cannot(source, say("migration.address-twice", one=taken[address], other=member.name, address=address))
+                raise cannot(
+                    source, say("migration.address-twice", one=taken[address], other=member.name, address=address)
+                )
             taken[address] = member.name

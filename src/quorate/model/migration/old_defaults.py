@@ -55,7 +55,11 @@ def moved(cib: Cib) -> list[Operation]:
     if not _has_any(cib.root):
         return []
     found = old_defaults(cib.root)
-    made = [set_pair(cib, defaults_place(section), name, value) for section in found for name, value in found[section].items()]
+    made = [
+        set_pair(cib, defaults_place(section), name, value)
+        for section in found
+        for name, value in found[section].items()
+    ]
     for pair in _pairs(cib.root):
         if _today(pair) in NEW_PLACES:
             bare = etree.Element("nvpair", id=pair.get("id") or "", name=pair.get("name") or "")

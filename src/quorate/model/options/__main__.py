@@ -29,7 +29,11 @@ quorate accepts these options of Pacemaker, but they have no effect. A command t
 """
 
 _SECTIONS = (
-    ("Cluster options", "Set them with `crm configure property` or `crm_attribute --type crm_config`.", CLUSTER_OPTIONS),
+    (
+        "Cluster options",
+        "Set them with `crm configure property` or `crm_attribute --type crm_config`.",
+        CLUSTER_OPTIONS,
+    ),
     (
         "Resource meta options",
         "Set them for one resource in its `meta_attributes`, or for all resources in `rsc_defaults`.",

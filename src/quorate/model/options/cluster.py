@@ -93,8 +93,13 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
         default="false",
         short="Whether the cluster leaves every resource alone: no monitors, starts or stops",
     ),
-    Option(name="stop-all-resources", kind=_B, default="false", older=("stop_all_resources",),
-           short="Whether all resources are stopped and stay stopped"),
+    Option(
+        name="stop-all-resources",
+        kind=_B,
+        default="false",
+        older=("stop_all_resources",),
+        short="Whether all resources are stopped and stay stopped",
+    ),
     Option(
         name="stop-orphan-resources",
         kind=_B,
@@ -325,7 +330,6 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
 )
 
 
-# ---- options without effect ------------------------------------------------------------------------------------------
 # Cluster options of Pacemaker that do nothing here, and what is done instead. Whoever sets one is told so.
 # They are accepted, because scripts and old configurations set them.
 
@@ -388,7 +392,13 @@ def without_effect(name: str) -> str | None:
 def idle_options() -> tuple[Option, ...]:
     """The options without effect that Pacemaker still has. Any text is a value, because none is read."""
     return tuple(
-        Option(name=name, kind=ValueKind.STRING, default=default, short="No effect in quorate", deprecated=True,
-               long=f"{WITHOUT_EFFECT[name][0].upper()}{WITHOUT_EFFECT[name][1:]}.")
+        Option(
+            name=name,
+            kind=ValueKind.STRING,
+            default=default,
+            short="No effect in quorate",
+            deprecated=True,
+            long=f"{WITHOUT_EFFECT[name][0].upper()}{WITHOUT_EFFECT[name][1:]}.",
+        )
         for name, default in _DEFAULTS_OF_PACEMAKER.items()
-    )  # fmt: skip
+    )

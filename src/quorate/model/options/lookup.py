@@ -71,17 +71,32 @@ def check_cluster_option(name: str, value: str, place: ReportPlace = NOWHERE) ->
             return None
         answer = without_effect(name)
         if answer is not None:
-            return Flaw(code="option-without-effect", what=say("values.without-effect", name=name, answer=answer), place=place,
-                          severity=Severity.WARNING, exit_code=78)  # fmt: skip
+            return Flaw(
+                code="option-without-effect",
+                what=say("values.without-effect", name=name, answer=answer),
+                place=place,
+                severity=Severity.WARNING,
+                exit_code=78,
+            )
         near = difflib.get_close_matches(name, CLUSTER, n=1, cutoff=0.75)
         what = say("values.perhaps", name=name, near=near[0]) if near else say("values.unknown", name=name)
-        return Flaw(code="option-unknown", what=what, place=place, remedy=say("values.correct-name"),
-                      severity=Severity.WARNING, exit_code=78)  # fmt: skip
+        return Flaw(
+            code="option-unknown",
+            what=what,
+            place=place,
+            remedy=say("values.correct-name"),
+            severity=Severity.WARNING,
+            exit_code=78,
+        )
     try:
         option.parse(value)
     except OptionError as error:
-        remedy = say("values.correct-it") if option.default is None else say("values.default-holds", default=option.default)
-        return Flaw(code="option-value", what=error.said, remedy=remedy, place=place, severity=Severity.ERROR, exit_code=78)
+        remedy = (
+            say("values.correct-it") if option.default is None else say("values.default-holds", default=option.default)
+        )
+        return Flaw(
+            code="option-value", what=error.said, remedy=remedy, place=place, severity=Severity.ERROR, exit_code=78
+        )
     return None
 
 
@@ -110,8 +125,16 @@ def overruled_options(root: etree._Element) -> list[Flaw]:
         if option is not None and option_value(option, {name: value}) != option_value(option, {name: counts}):
             place = ReportPlace(element="nvpair", id=pair.get("id"), line=cast("int | None", pair.sourceline))
             what = say("values.overruled", name=name, value=value, winner=winner, counts=counts)
-            reports.append(Flaw(code="option-overruled", what=what, place=place, remedy=say("values.set-one", name=name, winner=winner),
-                                severity=Severity.WARNING, exit_code=78))  # fmt: skip
+            reports.append(
+                Flaw(
+                    code="option-overruled",
+                    what=what,
+                    place=place,
+                    remedy=say("values.set-one", name=name, winner=winner),
+                    severity=Severity.WARNING,
+                    exit_code=78,
+                )
+            )
     return reports
 
 
@@ -176,7 +199,6 @@ def _without_place(report: Flaw) -> Said:
     return msgspec.structs.replace(report, place=NOWHERE).said
 
 
-# ---- numbers that are half read --------------------------------------------------------------------------------------
 # Numbers of which only the beginning is read, as in Pacemaker: 1.000 and 1,000 count as 1, and 1.5s is one second.
 
 _NUMBER = lazy_pattern(r"\s*([+-]?\d+)(?:\.0{0,2})?\s*(.*?)\s*")  # 5.0 is 5, whoever reads it

@@ -144,6 +144,10 @@ def read_options(root: etree._Element, now: int, zone: Zone = UTC) -> Reading:
         except OptionError as error:
             doubts.append(Doubt(name=name, value=text, text=error.said, default=option.default))
     return Reading(
-        options=msgspec.structs.replace(DEFAULTS, **changed) if changed else DEFAULTS, given=given, doubts=tuple(doubts),
-        has_rules=sets.has_rules, next_change=moment.next_change, problems=tuple(moment.problems),
-    )  # fmt: skip
+        options=msgspec.structs.replace(DEFAULTS, **changed) if changed else DEFAULTS,
+        given=given,
+        doubts=tuple(doubts),
+        has_rules=sets.has_rules,
+        next_change=moment.next_change,
+        problems=tuple(moment.problems),
+    )

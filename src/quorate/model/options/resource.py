@@ -45,7 +45,12 @@ PRIMITIVE_OPTIONS: tuple[Option, ...] = (
         short="Whether the cluster may start and stop the resource",
         long="If false, the cluster only monitors it.",
     ),
-    Option(name="maintenance", kind=_B, default="false", short="Whether the cluster leaves the resource alone: no start, stop or monitor"),
+    Option(
+        name="maintenance",
+        kind=_B,
+        default="false",
+        short="Whether the cluster leaves the resource alone: no start, stop or monitor",
+    ),
     Option(
         name="resource-stickiness",
         kind=_W,
@@ -120,10 +125,15 @@ PRIMITIVE_OPTIONS: tuple[Option, ...] = (
         short="Whether the node attributes of a bundle are stored for its host",
     ),
     Option(name="remote-node", kind=_S, default=None, short="Name of the guest node that this resource provides"),
-    Option(name="remote-addr", kind=_S, default=None, short="Address of the guest node. If it is not set, the name is used"),
+    Option(
+        name="remote-addr", kind=_S, default=None, short="Address of the guest node. If it is not set, the name is used"
+    ),
     Option(name="remote-port", kind=_I, default="3121", short="Port of the guest node's executor"),
     Option(
-        name="remote-connect-timeout", kind=_T, default="60s", short="How long the connection to the guest node may take"
+        name="remote-connect-timeout",
+        kind=_T,
+        default="60s",
+        short="How long the connection to the guest node may take",
     ),
     Option(name="remote-allow-migrate", kind=_B, default="true", short="Whether the guest node may be moved live"),
     Option(
@@ -233,8 +243,12 @@ OPERATION_OPTIONS: tuple[Option, ...] = (
         short="The operation runs only while the resource has this role",
     ),
     Option(name="enabled", kind=_B, default="true", short="If false, the operation is ignored"),
-    Option(name="record-pending", kind=_B, default="true", short="Whether the operation is shown as pending while it runs"),
-    Option(name="start-delay", kind=_T, default="0", minimum=0, short="How long the cluster waits before the first run"),
+    Option(
+        name="record-pending", kind=_B, default="true", short="Whether the operation is shown as pending while it runs"
+    ),
+    Option(
+        name="start-delay", kind=_T, default="0", minimum=0, short="How long the cluster waits before the first run"
+    ),
     Option(
         name="interval-origin",
         kind=_S,
@@ -246,7 +260,6 @@ OPERATION_OPTIONS: tuple[Option, ...] = (
 )
 
 
-# ---- fence devices ---------------------------------------------------------------------------------------------------
 # Options that every fence device takes beside those of its agent. Names are Pacemaker's (2.1 and 3), and so are the defaults, but for
 # those of list, status and monitor.
 
@@ -277,7 +290,9 @@ def _for_action(
             kind=_I,
             default="2" if is_repeated else None,
             advanced=True,
-            short=f"How many times {action!r} is tried at most within its timeout" if is_repeated else "No effect in quorate",
+            short=f"How many times {action!r} is tried at most within its timeout"
+            if is_repeated
+            else "No effect in quorate",
         ),
     )
 
@@ -291,7 +306,9 @@ FENCING_OPTIONS: tuple[Option, ...] = (
         long="node1:1;node2:2,3 means plug 1 for node1, plugs 2 and 3 for node2. You can separate entries with blanks, too. "
         "If the name of a plug contains a blank, write a backslash before it: node1:rack\\ 4.",
     ),
-    Option(name="pcmk_host_list", kind=_S, default=None, short="The nodes that this device can fence, separated by commas"),
+    Option(
+        name="pcmk_host_list", kind=_S, default=None, short="The nodes that this device can fence, separated by commas"
+    ),
     Option(
         name="pcmk_host_check",
         kind=_L,

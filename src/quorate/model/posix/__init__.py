@@ -14,7 +14,6 @@ from .syntax import Anchor, Parser, PatternError, Sequence, Subpattern
 
 __all__ = ["Match", "Pattern", "PatternError", "compiled"]
 
-# ---- searching -------------------------------------------------------------------------------------------------------
 # Whether a pattern is found in a name.
 # The states that a name's characters lead to are followed as sets. Each set that is met is kept with where each character leads from it,
 # so that the next name costs one look for each character. Bound: `KEPT_MAX` states in all sets of a pattern; then they are found anew.
@@ -136,7 +135,6 @@ def compiled(text: str, *, any_case: bool = False, at_start: bool = False) -> Pa
     return Pattern(text, Program(tree, parser.groups), any_case)
 
 
-# ---- groups ----------------------------------------------------------------------------------------------------------
 # What the groups of a pattern hold in a name: asked for only where a rule uses %1 to %9.
 # The ways through the states are followed side by side, one for each state, and the better one is kept where two meet: what begins first,
 # then the longer parts from left to right, then the way that the pattern names first. Of all, what begins first and is longest is taken.
@@ -175,7 +173,9 @@ def spans(program: Program, name: str, any_case: bool) -> Spans:
     return ((best[0], best[0] + length), *zip(borders[::2], borders[1::2], strict=True))
 
 
-def _follow(program: Program, ways: list[_Way], at: int, before: int, after: int) -> tuple[list[tuple[Take, _Marks]], _Marks]:
+def _follow(
+    program: Program, ways: list[_Way], at: int, before: int, after: int
+) -> tuple[list[tuple[Take, _Marks]], _Marks]:
     """The characters that may come now, the best ways first, and the best one that has reached the end."""
     takes: list[tuple[Take, _Marks]] = []
     ended: _Marks = ()

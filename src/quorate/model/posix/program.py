@@ -122,8 +122,6 @@ class Program:
         return to
 
 
-# ---- places between characters ------------------------------------------------------------------------------------------
-
 EDGE, WORD, OTHER = 0, 1, 2  # what is on one side: nothing, a character of a word, another one
 
 

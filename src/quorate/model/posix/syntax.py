@@ -99,8 +99,13 @@ def _without(ranges: Ranges) -> Ranges:
 
 _DIGIT, _SPACE = _CLASSES["digit"], _CLASSES["space"]
 _SHORT: dict[str, Ranges] = {
-    "w": _WORD, "W": _without(_WORD), "d": _DIGIT, "D": _without(_DIGIT), "s": _SPACE, "S": _without(_SPACE),
-}  # fmt: skip
+    "w": _WORD,
+    "W": _without(_WORD),
+    "d": _DIGIT,
+    "D": _without(_DIGIT),
+    "s": _SPACE,
+    "S": _without(_SPACE),
+}
 _ANCHORS = {"b": "b", "B": "B", "<": "<", ">": ">", "`": "^", "'": "$", "A": "^", "Z": "$"}
 _TIMES: dict[str, tuple[int, int | None]] = {"*": (0, None), "+": (1, None), "?": (0, 1)}
 
@@ -215,8 +220,6 @@ class Parser:
         if char in _ANCHORS:
             return Anchor(_ANCHORS[char])
         return Chars(_SHORT.get(char, ((char, char),)))
-
-    # ---- brackets ---------------------------------------------------------------------------------------------------
 
     def _bracket(self) -> Node:
         began = self._at - 1

@@ -105,8 +105,6 @@ def _evaluate_operation(condition: etree._Element, given: RuleInput) -> bool:
     return interval is None or parse_interval_ms(interval, -1) == given.operation_interval_ms
 
 
-# ---- node attributes --------------------------------------------------------------------------------------------
-
 _NUMBER = lazy_pattern(r"^[+-]?(\d+\.?\d*([eE][+-]?\d+)?|\.\d+([eE][+-]?\d+)?)")
 
 
@@ -188,9 +186,6 @@ def _evaluate_expression(condition: etree._Element, given: RuleInput) -> bool:
     return False
 
 
-# ---- dates ------------------------------------------------------------------------------------------------------
-
-
 def _duration_of(element: etree._Element) -> Duration:
     """The <duration> element as a span. Raises ValueError."""
 
@@ -202,8 +197,13 @@ def _duration_of(element: etree._Element) -> Duration:
             raise SaidError(say("rules.no-number", text=text, unit=name)) from None
 
     return Duration(
-        years=number("years"), months=number("months"), weeks=number("weeks"), days=number("days"), hours=number("hours"),
-        minutes=number("minutes"), seconds=number("seconds"),
+        years=number("years"),
+        months=number("months"),
+        weeks=number("weeks"),
+        days=number("days"),
+        hours=number("hours"),
+        minutes=number("minutes"),
+        seconds=number("seconds"),
     )
 
 
@@ -225,7 +225,9 @@ def date_limits(condition: etree._Element, now: int, zone: Zone = UTC) -> tuple[
     if end_text is not None:
         end = parse_moment(end_text, now, zone)
     duration = condition.find("duration")
-    if end is None and start is not None and duration is not None:  # by the clock on the wall: a day is a day when it is changed, too
+    if (
+        end is None and start is not None and duration is not None
+    ):  # by the clock on the wall: a day is a day when it is changed, too
         end = written.moment(add_duration(start + written.offset(start), _duration_of(duration)))
     return start, end
 
@@ -271,7 +273,6 @@ def _date_holds(condition: etree._Element, given: RuleInput) -> bool:
     return True
 
 
-# ---- what cannot be read ---------------------------------------------------------------------------------------------
 # What of a rule cannot be read, whatever node and moment it is for: told to whoever writes it, before it counts for anything.
 
 
@@ -295,7 +296,6 @@ def unreadable(element: etree._Element, now: int) -> list[Said]:
     return list(dict.fromkeys(found))
 
 
-# ---- attribute sets --------------------------------------------------------------------------------------------------
 # Sets of name-value pairs: which pairs apply, given rules, scores and references.
 # Sets with a higher score win, then later listed ones; within a set the first pair of a name wins. Cluster options, meta attributes,
 # parameters, node attributes and utilization are all read this way. Source: Pacemaker Explained, "Rules".

@@ -73,7 +73,19 @@ def evaluate_spec(attributes: tuple[tuple[str, str], ...], now: int, zone: Zone)
     return spec.holds(now), spec.turn(now)
 
 
-_ORDER = ("years", "months", "monthdays", "hours", "minutes", "seconds", "yeardays", "weekyears", "weeks", "weekdays", "moon")
+_ORDER = (
+    "years",
+    "months",
+    "monthdays",
+    "hours",
+    "minutes",
+    "seconds",
+    "yeardays",
+    "weekyears",
+    "weeks",
+    "weekdays",
+    "moon",
+)
 
 
 def side_of(attributes: Iterable[tuple[str, str]], now: int, zone: Zone) -> int:
@@ -96,9 +108,10 @@ class _Spec:
         self._zone = zone
         self._day = {name: fields[name] for name in _DAY_FIELDS if name in fields}
         self._clock = [  # without what always holds, so that a turn is found in few steps
-            (name, unit, fields[name]) for name, unit, top in _CLOCK
+            (name, unit, fields[name])
+            for name, unit, top in _CLOCK
             if name in fields and not (fields[name].holds(0) and fields[name].holds(top))
-        ]  # fmt: skip
+        ]
         self._is_impossible = any(
             name in fields and not any(map(fields[name].holds, range(top + 1))) for name, _, top in _CLOCK
         )

@@ -161,7 +161,6 @@ def _shared_facts(link: Link) -> list[Any]:
             return [link.name, link.port, sorted(link.addresses.items()), link.kind, link.broadcast]
 
 
-# ---- advice ----------------------------------------------------------------------------------------------------------
 # What quorate.toml allows and is unwise all the same: a code, what it means, and what to write instead. `quorate check`, `quorate init` and
 # the log show these as warnings; `quorate doctor` has them among its findings, where each can be accepted by its code.
 
@@ -211,8 +210,10 @@ def _on_addresses(settings: Settings) -> Iterator[Advice]:
     for (first, here), (second, there) in itertools.combinations(ends, 2):
         for node in settings.nodes:
             others = [each.name for each in settings.nodes if each.name != node.name]
-            if others and all(_is_nearer(here[node.name], there[other], here[other]) for other in others) and all(
-                _is_nearer(there[node.name], here[other], there[other]) for other in others
+            if (
+                others
+                and all(_is_nearer(here[node.name], there[other], here[other]) for other in others)
+                and all(_is_nearer(there[node.name], here[other], there[other]) for other in others)
             ):
                 yield Advice(
                     code="addresses-crossed",

@@ -95,7 +95,9 @@ class Agreed(SharedSettings, frozen=True, omit_defaults=True):
             self,
             token_ms=max(self.token_ms, former.token_ms),
             watchdog_ms=longer_or_off(self.watchdog_ms, former.watchdog_ms),
-            **{name: key.during_change(getattr(self, name), getattr(former, name)) for name, key in SHARED_KEYS.items()},
+            **{
+                name: key.during_change(getattr(self, name), getattr(former, name)) for name, key in SHARED_KEYS.items()
+            },
         )
 
     def name_of(self, node_id: int) -> str | None:
@@ -182,7 +184,6 @@ def _text_in(cib: Cib) -> str:
     return own_set_value(cib, SET, NAME)
 
 
-# ---- on the disk -----------------------------------------------------------------------------------------------------
 # The form of `STATE_DIR/settings`: what the cluster agreed on last, for the start of a node.
 # One line with the number of the format and a checksum, then the settings as they stand in the CIB. The CIB is the truth; this copy lets
 # the engine begin by the right nodes and links, and tells to which cluster the directory belongs.

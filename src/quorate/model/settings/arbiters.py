@@ -27,7 +27,11 @@ class ArbiterRules(ABC):
             self._mistake(("arbiters",), say("mistakes.no-list"), say("mistakes.write-list", name="arbiters"))
             return []
         if len(rows) > ARBITERS_MAX:
-            self._mistake(("arbiters",), say("mistakes.many-arbiters", count=len(rows), most=ARBITERS_MAX), say("mistakes.remove-some"))
+            self._mistake(
+                ("arbiters",),
+                say("mistakes.many-arbiters", count=len(rows), most=ARBITERS_MAX),
+                say("mistakes.remove-some"),
+            )
         found: list[Arbiter] = []
         for number, row in enumerate(rows[:ARBITERS_MAX]):
             path: Path = ("arbiters", number)
@@ -40,7 +44,9 @@ class ArbiterRules(ABC):
                 self._mistake((*path, "options", name), what, remedy)
             self._check_times(path, arbiter, row)
             if any(other.name == arbiter.name for other in found):
-                self._mistake((*path, "name"), say("mistakes.arbiter-twice", name=arbiter.name), say("mistakes.own-arbiter-name"))
+                self._mistake(
+                    (*path, "name"), say("mistakes.arbiter-twice", name=arbiter.name), say("mistakes.own-arbiter-name")
+                )
             found.append(arbiter)
         return found
 
@@ -56,7 +62,9 @@ class ArbiterRules(ABC):
                 found[name] = " ".join(value)
             else:
                 shown = f"{value!r}"[:60]
-                self._mistake((*path, "options", name), say("mistakes.no-option", value=shown), say("mistakes.write-option"))
+                self._mistake(
+                    (*path, "options", name), say("mistakes.no-option", value=shown), say("mistakes.write-option")
+                )
         return found
 
     def _check_times(self, path: Path, arbiter: Arbiter, row: dict[str, Any]) -> None:
@@ -74,7 +82,11 @@ class ArbiterRules(ABC):
                     say("mistakes.grants-nothing", kind=arbiter.kind, key=key),
                     say("mistakes.remove-it-these-vote", kinds=kinds_of(Nature.VOTE)),
                 )
-        if arbiter.kind == "delay" and not self._is_faulty(path) and arbiter.number("alarm_ms") > arbiter.number("takeover_ms"):
+        if (
+            arbiter.kind == "delay"
+            and not self._is_faulty(path)
+            and arbiter.number("alarm_ms") > arbiter.number("takeover_ms")
+        ):
             self._mistake(
                 (*path, "options", "alarm_ms"),
                 say("mistakes.alarm-late"),

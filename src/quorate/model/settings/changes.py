@@ -52,9 +52,6 @@ def _check_new(raw: Raw, table: str, name: str) -> None:
         raise ChangeError(say("changes.name-taken", what=what, name=name))
 
 
-# ---- nodes ----------------------------------------------------------------------------------------------------------
-
-
 def node_added(agreed: Agreed, name: str, addresses: Sequence[str], votes: int = 1) -> Agreed:
     """The settings with one more node. `addresses`: one for each link over a network, in their order."""
     raw = raw_of(agreed)
@@ -80,7 +77,9 @@ def _set_addresses(raw: Raw, name: str, addresses: Sequence[str]) -> None:
         raise ChangeError(say("changes.no-network", node=name))
     if len(addresses) != len(networks):
         names = tuple(link["name"] for link in networks)
-        raise ChangeError(say("changes.addresses-needed", node=name, needed=len(networks), links=names, given=len(addresses)))
+        raise ChangeError(
+            say("changes.addresses-needed", node=name, needed=len(networks), links=names, given=len(addresses))
+        )
     for link, address in zip(networks, addresses, strict=True):
         owner = next((node for node, taken in link["addresses"].items() if taken == address and node != name), None)
         if owner is not None:
@@ -91,7 +90,9 @@ def _set_addresses(raw: Raw, name: str, addresses: Sequence[str]) -> None:
 def _next_id(raw: Raw) -> int:
     """The id for a new node. It is never one that was given to a node that is still remembered somewhere, as long as there are others."""
     known = {node["id"] for node in raw["nodes"]}
-    return max(known) + 1 if max(known) < NODE_ID_MAX else next(each for each in itertools.count(1) if each not in known)
+    return (
+        max(known) + 1 if max(known) < NODE_ID_MAX else next(each for each in itertools.count(1) if each not in known)
+    )
 
 
 def node_removed(agreed: Agreed, name: str) -> Agreed:
@@ -143,9 +144,6 @@ def _fit_quorum(raw: Raw, could: bool) -> None:
         quorum["two_node"] = quorum["wait_for_all"] = can
 
 
-# ---- links ----------------------------------------------------------------------------------------------------------
-
-
 def link_added(agreed: Agreed, name: str, ends: Mapping[str, str], values: Mapping[str, str]) -> Agreed:
     """The settings with one more link. `ends`: address or device of each node. `values`: other keys of the file, as text."""
     raw = raw_of(agreed)
@@ -194,9 +192,6 @@ def link_removed(agreed: Agreed, name: str) -> Agreed:
     return examined(agreed, raw)
 
 
-# ---- engine, options --------------------------------------------------------------------------------------------------------
-
-
 def engine_changed(agreed: Agreed, engine: str) -> Agreed:
     return examined(agreed, {**raw_of(agreed), "engine": engine})
 
@@ -234,9 +229,6 @@ def _no_option(name: str, raw: Raw) -> Sentence:
     known = [*SETTABLE, *raw["quorum"], "votes.NODE"]
     near = difflib.get_close_matches(name, known, n=1, cutoff=0.6)
     return say("changes.unknown", what="option", name=name, there=_there(near, known))
-
-
-# ---- arbiters -------------------------------------------------------------------------------------------------------
 
 
 def arbiter_added(agreed: Agreed, name: str, kind: str, values: Mapping[str, str]) -> Agreed:
@@ -282,9 +274,6 @@ def _change_arbiter(row: Raw, values: Mapping[str, str]) -> None:
             row["options"].pop(key, None)
 
 
-# ---- values ---------------------------------------------------------------------------------------------------------
-
-
 def _value(table: str, name: str, text: str) -> object:
     """What stands in the file for it; a text that is none of its kind is left to the examination."""
     option = next((each for each in OPTIONS if (each.table, each.name) == (table, name)), None)
@@ -299,6 +288,8 @@ def _read(option: SettingsKey, text: str) -> object:
         case SettingType.NUMBER if text.lstrip("-").isdecimal():
             return int(text)
         case SettingType.SWITCH:
-            return {"true": True, "yes": True, "on": True, "false": False, "no": False, "off": False}.get(text.lower(), text)
+            return {"true": True, "yes": True, "on": True, "false": False, "no": False, "off": False}.get(
+                text.lower(), text
+            )
         case _:
             return text

@@ -97,9 +97,6 @@ class ConfProblem(msgspec.Struct, frozen=True, kw_only=True):
         return in_words(self.said)
 
 
-# ---- writing --------------------------------------------------------------------------------------------------------
-
-
 def times(token_ms: int) -> tuple[int, int]:
     """Corosync's (token, consensus) that together are `token_ms`; consensus is at least 1.2 times the token."""
     token = token_ms * 5 // 11
@@ -126,7 +123,9 @@ def _serial(settings: Settings) -> tuple[str, ...]:
 
 def _retransmits(token: int) -> int:
     """How often Corosync may send the token again while it waits for one: as often as it wants, or as a short one allows."""
-    fitting = (count for count in range(_RETRANSMITS_DEFAULT, 1, -1) if _retransmit_ms(token, count) >= _RETRANSMIT_MS_MIN)
+    fitting = (
+        count for count in range(_RETRANSMITS_DEFAULT, 1, -1) if _retransmit_ms(token, count) >= _RETRANSMIT_MS_MIN
+    )
     return next(fitting, 1)
 
 
@@ -180,7 +179,9 @@ def _is_by_quorate(interface: Mapping[str, str]) -> bool:
     if given in (_own_pings(True), _own_pings(False)):
         return True
     interval, timeout, pongs = given.values()
-    is_former = timeout.isdecimal() and int(timeout) <= _FORMER_PING_TIMEOUT_MS_MAX and interval == str(int(timeout) // 5)
+    is_former = (
+        timeout.isdecimal() and int(timeout) <= _FORMER_PING_TIMEOUT_MS_MAX and interval == str(int(timeout) // 5)
+    )
     return is_former and pongs == "2"
 
 
@@ -191,7 +192,12 @@ def interface_lines(number: int, link: UdpLink, token_ms: int, known: Mapping[st
     if chosen and not _serve(chosen, token_ms, is_alone):
         known = {key: value for key, value in known.items() if key not in chosen}
         chosen = {}
-    values = {**({} if chosen else _own_pings(is_alone)), **known, "linknumber": str(number), "mcastport": str(link.port)}
+    values = {
+        **({} if chosen else _own_pings(is_alone)),
+        **known,
+        "linknumber": str(number),
+        "mcastport": str(link.port),
+    }
     first = ("linknumber", "mcastport")
     ordered = [*first, *(key for key in values if key not in first)]
     return ["    interface {", *(f"        {key}: {values[key]}" for key in ordered), "    }"]
@@ -257,9 +263,6 @@ def write(settings: Settings, log_file: str = "", key_file: str = "") -> str:
     return "\n".join(lines)
 
 
-# ---- reading --------------------------------------------------------------------------------------------------------
-
-
 def parse(text: str, source: str) -> Section:
     """The sections of a corosync.conf. Raises ConfError."""
     text = _as_corosync_sees(text, source)
@@ -303,9 +306,6 @@ def _as_corosync_sees(text: str, source: str) -> str:
     return bare
 
 
-# ---- checking -------------------------------------------------------------------------------------------------------
-
-
 def check(text: str, settings: Settings, source: str = CONF_FILE_DEFAULT) -> list[ConfProblem]:
     """What is wrong with a file, or unwise, for a node with these settings."""
     try:
@@ -313,7 +313,12 @@ def check(text: str, settings: Settings, source: str = CONF_FILE_DEFAULT) -> lis
     except ConfError as error:
         return [ConfProblem(severity="error", place=error.place, what=error.what, remedy=error.remedy)]
     found = [
-        ConfProblem(severity="warning", place=f"{source}:{at}", what=say("conf.unseen", characters=names), remedy=say("conf.type-again"))
+        ConfProblem(
+            severity="warning",
+            place=f"{source}:{at}",
+            what=say("conf.unseen", characters=names),
+            remedy=say("conf.type-again"),
+        )
         for at, line in enumerate(text.split("\n"), start=1)
         if (names := unseen(line)) and line.strip()[:1] not in ("", "#", "\ufeff")
     ]
@@ -332,7 +337,12 @@ def _check_totem(root: Section, settings: Settings) -> Iterator[_Finding]:
     totem = root.merged("totem").values
     name = totem.get("cluster_name", "")
     if name != settings.cluster:
-        yield "error", "totem.cluster_name", say("conf.other-cluster", name=name, wanted=settings.cluster), say("conf.make-equal")
+        yield (
+            "error",
+            "totem.cluster_name",
+            say("conf.other-cluster", name=name, wanted=settings.cluster),
+            say("conf.make-equal"),
+        )
     transport = totem.get("transport", "knet")
     if transport != "knet":
         yield "error", "totem.transport", say("conf.other-transport", transport=transport), say("conf.use-knet")
@@ -396,8 +406,11 @@ def _check_times(root: Section, settings: Settings) -> Iterator[_Finding]:
     is_short = together < settings.token_ms
     what = say(
         "conf.token-short" if is_short else "conf.token-long",
-        together_ms=together, token=token, consensus=consensus, token_ms=settings.token_ms,
-    )  # fmt: skip
+        together_ms=together,
+        token=token,
+        consensus=consensus,
+        token_ms=settings.token_ms,
+    )
     remedy = say("conf.write-times", token=good_token, consensus=good_consensus)
     yield "error" if is_short else "warning", "totem.token", what, remedy
 
@@ -425,7 +438,12 @@ def _check_pings(root: Section, settings: Settings) -> Iterator[_Finding]:
         is_active = root.merged("totem").values.get("link_mode") == "active"
         code, least = "conf.switched-off" if is_active else "conf.takeover-late", _PING_TIMEOUT_MS + _TAKEOVER_MS
         longer = say("conf.longer-token", token_ms=least)
-        yield "warning", "totem.token", say(code, needed_ms=slowest, together_ms=together), longer if together < least else remedy
+        yield (
+            "warning",
+            "totem.token",
+            say(code, needed_ms=slowest, together_ms=together),
+            longer if together < least else remedy,
+        )
 
 
 def _check_nodes(root: Section, settings: Settings) -> Iterator[_Finding]:
@@ -441,7 +459,12 @@ def _check_nodes(root: Section, settings: Settings) -> Iterator[_Finding]:
         if not id:
             yield "error", "nodelist", say("conf.node-missing", node=known.name), say("conf.add-node", id=known.id)
         elif id != str(known.id):
-            yield "error", "nodelist", say("conf.other-id", node=known.name, id=id, wanted=known.id), say("conf.make-equal")
+            yield (
+                "error",
+                "nodelist",
+                say("conf.other-id", node=known.name, id=id, wanted=known.id),
+                say("conf.make-equal"),
+            )
     for name in listed:
         yield "error", "nodelist", say("conf.unknown-node", node=name), say("conf.add-or-remove-node")
 
@@ -499,7 +522,9 @@ def running_faults(facts: Mapping[str, int | float | str], settings: Settings) -
     token, consensus = facts.get("runtime.config.totem.token"), facts.get("runtime.config.totem.consensus")
     if isinstance(token, int) and isinstance(consensus, int) and token + consensus < settings.token_ms:
         together = token + consensus
-        found.append(say("conf.runs-short", together_ms=together, token=token, consensus=consensus, token_ms=settings.token_ms))
+        found.append(
+            say("conf.runs-short", together_ms=together, token=token, consensus=consensus, token_ms=settings.token_ms)
+        )
     return found
 
 

@@ -38,7 +38,10 @@ def plan(text: str, present: Settings, following: Settings) -> ReloadPlan:
     corosync_conf.write(following)
     root = corosync_conf.parse(text, "corosync.conf")
     faults = [each for each in corosync_conf.check(text, following) if each.severity == "error"]
-    facts = [(each.nodes, each.links, each.quorum, each.token_ms, corosync_conf.is_pair(each, root)) for each in (present, following)]
+    facts = [
+        (each.nodes, each.links, each.quorum, each.token_ms, corosync_conf.is_pair(each, root))
+        for each in (present, following)
+    ]
     if not faults and facts[0] == facts[1]:
         better = corrected(text, following)
         return ReloadPlan((better,) if better != text else (), better, is_asked=False)
@@ -92,7 +95,9 @@ def _rewritten(
     totem = [] if "link_mode" in root.merged("totem").values else [f"    {corosync_conf.LINK_MODE}"]
     totem += [] if keeps_times else corosync_conf.time_lines(chosen.token_ms)
     for number, link in links.items():
-        totem += corosync_conf.interface_lines(number, link, chosen.token_ms, corosync_conf.interface(root, number), len(links) == 1)
+        totem += corosync_conf.interface_lines(
+            number, link, chosen.token_ms, corosync_conf.interface(root, number), len(links) == 1
+        )
     quorum = [f"    expected_votes: {sum(node.votes for node in chosen.nodes)}"] if 0 not in links else []
     quorum += ["    two_node: 1"] if corosync_conf.is_pair(chosen, root) else []
     quorum += [f"    wait_for_all: {int(chosen.quorum.wait_for_all)}"]  # else two_node switches it on

@@ -67,7 +67,9 @@ def _changes(former: Agreed, agreed: Agreed) -> Iterator[Sentence]:
     for node in agreed.nodes:
         if node.name not in old_names and node.name not in renamed.values():
             networks = (link for link in agreed.links if not isinstance(link, SerialLink))
-            places = tuple(say("changes.address-on", address=link.addresses[node.name], link=link.name) for link in networks)
+            places = tuple(
+                say("changes.address-on", address=link.addresses[node.name], link=link.name) for link in networks
+            )
             yield say("changes.node-added", node=node.name, id=node.id, places=places)
     for node in former.nodes:
         if node.name not in names and node.name not in renamed:

@@ -358,7 +358,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
         kind=SettingType.WORDS,
         default=None,
         default_text="only those that the node knows itself",
-        text="More names and addresses under which people reach this node's console, such as `[\"db1.example.org\"]`. Links begin with the "
+        text='More names and addresses under which people reach this node\'s console, such as `["db1.example.org"]`. Links begin with the '
         "first one. Requests for other names are refused.",
     ),
     SettingsKey(
@@ -413,9 +413,15 @@ OPTIONS: tuple[SettingsKey, ...] = (
         table="doctor",
         name="accepted",
         kind=SettingType.REASONS,
-        text="Findings of `quorate doctor` that you accept, each with your reason: `one-path = \"there is only one cable\"`.",
+        text='Findings of `quorate doctor` that you accept, each with your reason: `one-path = "there is only one cable"`.',
     ),
-    SettingsKey(table="nodes", name="name", kind=SettingType.NAME, required=True, text="The node's name, as `uname -n` prints it."),
+    SettingsKey(
+        table="nodes",
+        name="name",
+        kind=SettingType.NAME,
+        required=True,
+        text="The node's name, as `uname -n` prints it.",
+    ),
     SettingsKey(
         table="nodes",
         name="id",
@@ -434,7 +440,13 @@ OPTIONS: tuple[SettingsKey, ...] = (
         maximum=VOTES_MAX,
         text="The node's votes in the quorum.",
     ),
-    SettingsKey(table="links", name="name", kind=SettingType.NAME, required=True, text="Name of the heartbeat path, for messages."),
+    SettingsKey(
+        table="links",
+        name="name",
+        kind=SettingType.NAME,
+        required=True,
+        text="Name of the heartbeat path, for messages.",
+    ),
     SettingsKey(
         table="links",
         name="kind",

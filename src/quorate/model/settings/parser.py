@@ -172,7 +172,9 @@ class SettingsReader(ArbiterRules):
             self._mistake((name,), say("mistakes.no-list"), say("mistakes.write-list", name=name))
             return []
         if len(value) > limit:
-            self._mistake((name,), say("mistakes.many-rows", count=len(value), name=name, most=limit), say("mistakes.remove-some"))
+            self._mistake(
+                (name,), say("mistakes.many-rows", count=len(value), name=name, most=limit), say("mistakes.remove-some")
+            )
             raise SettingsError(self.mistakes[-1:])  # all else may only follow from it
         return value
 
@@ -208,13 +210,19 @@ class SettingsReader(ArbiterRules):
     # -- values --
 
     def _table(self, table: str, path: Path, raw: dict[str, Any]) -> dict[str, Any]:
-        return {option.name: self._value(option, (*path, option.name), raw.get(option.name)) for option in OPTIONS if option.table == table}
+        return {
+            option.name: self._value(option, (*path, option.name), raw.get(option.name))
+            for option in OPTIONS
+            if option.table == table
+        }
 
     def _value(self, option: SettingsKey, path: Path, value: Any) -> Any:
         fallback = _fallback(option)
         if value is None:
             if option.required:
-                self._mistake(path, say("mistakes.missing"), say("mistakes.write-key", name=option.name, text=option.text))
+                self._mistake(
+                    path, say("mistakes.missing"), say("mistakes.write-key", name=option.name, text=option.text)
+                )
             return fallback
         wrong = _wrong_kind(option.kind, value)
         if wrong:
@@ -223,12 +231,16 @@ class SettingsReader(ArbiterRules):
         if option.values and value not in option.values:
             near = difflib.get_close_matches(str(value), [str(one) for one in option.values], n=1, cutoff=0.6)
             known = tuple(str(one) for one in option.values)
-            remedy = say("mistakes.use-or-mean", names=known, name=near[0]) if near else say("mistakes.use-one", names=known)
+            remedy = (
+                say("mistakes.use-or-mean", names=known, name=near[0]) if near else say("mistakes.use-one", names=known)
+            )
             self._mistake(path, say("mistakes.no-value", value=repr(value)), remedy)
             return fallback
         low, high = option.minimum, option.maximum
         if low is not None and high is not None and not low <= value <= high:
-            self._mistake(path, say("mistakes.out-of-range", value=value), say("mistakes.use-between", least=low, most=high))
+            self._mistake(
+                path, say("mistakes.out-of-range", value=value), say("mistakes.use-between", least=low, most=high)
+            )
             return fallback
         return value
 
@@ -236,12 +248,18 @@ class SettingsReader(ArbiterRules):
         seen: dict[str, int] = {}
         for number, name in enumerate(names):
             if name in seen:
-                self._mistake(("nodes", number, "name"), say("mistakes.name-twice", name=name), say("mistakes.own-name"))
+                self._mistake(
+                    ("nodes", number, "name"), say("mistakes.name-twice", name=name), say("mistakes.own-name")
+                )
             seen.setdefault(name, number)
         node = top["node"]
         if node and names and node not in names:
             near = difflib.get_close_matches(node, names, n=1, cutoff=0.6)
-            hint = say("mistakes.did-you-mean", name=near[0]) if near else say("mistakes.add-node-or-use", names=tuple(names))
+            hint = (
+                say("mistakes.did-you-mean", name=near[0])
+                if near
+                else say("mistakes.add-node-or-use", names=tuple(names))
+            )
             self._mistake(("node",), say("mistakes.not-in-nodes", node=node), hint)
 
     # -- links --
@@ -416,7 +434,9 @@ class SettingsReader(ArbiterRules):
         devices: dict[tuple[str, str], str] = {}
         for link in links:
             if link.name in names:
-                self._mistake(("links",), say("mistakes.link-name-twice", name=link.name), say("mistakes.own-link-name"))
+                self._mistake(
+                    ("links",), say("mistakes.link-name-twice", name=link.name), say("mistakes.own-link-name")
+                )
             names[link.name] = link.name
             if isinstance(link, MulticastLink | BroadcastLink):
                 target = link.group if isinstance(link, MulticastLink) else link.broadcast
@@ -435,7 +455,13 @@ class SettingsReader(ArbiterRules):
                     if (node, device) in devices:
                         self._mistake(
                             ("links",),
-                            say("mistakes.device-twice", one=devices[node, device], other=link.name, device=device, node=node),
+                            say(
+                                "mistakes.device-twice",
+                                one=devices[node, device],
+                                other=link.name,
+                                device=device,
+                                node=node,
+                            ),
                             say("mistakes.other-device"),
                         )
                     devices[node, device] = link.name
@@ -446,7 +472,14 @@ class SettingsReader(ArbiterRules):
             if mine in sockets:
                 self._mistake(
                     ("links",),
-                    say("mistakes.socket-twice", one=sockets[mine], other=link.name, address=address, port=link.port, node=node),
+                    say(
+                        "mistakes.socket-twice",
+                        one=sockets[mine],
+                        other=link.name,
+                        address=address,
+                        port=link.port,
+                        node=node,
+                    ),
                     say("mistakes.other-network"),
                 )
             sockets[mine] = link.name
@@ -499,7 +532,9 @@ class SettingsReader(ArbiterRules):
 
     def _mistake(self, path: Path, what: Said, remedy: Said) -> None:
         self.faulty.add(path)
-        self.mistakes.append(Mistake(source=self.source, line=line_of(path, self.lines), key=key_text(path), what=what, remedy=remedy))
+        self.mistakes.append(
+            Mistake(source=self.source, line=line_of(path, self.lines), key=key_text(path), what=what, remedy=remedy)
+        )
 
 
 def _is_single(rows: Any) -> bool:
@@ -551,7 +586,9 @@ def _judged(kind: SettingType, value: Any) -> tuple[bool, str]:
         case SettingType.BY_NAME:
             return isinstance(value, dict), "mistakes.not-by-name"
         case SettingType.BY_NODE:
-            return isinstance(value, dict) and all(isinstance(text, str) for text in value.values()), "mistakes.not-by-node"
+            return isinstance(value, dict) and all(
+                isinstance(text, str) for text in value.values()
+            ), "mistakes.not-by-node"
         case SettingType.REASONS:
             fits = isinstance(value, dict) and all(isinstance(text, str) and text.strip() for text in value.values())
             return fits, "mistakes.no-reasons"

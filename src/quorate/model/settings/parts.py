@@ -106,7 +106,6 @@ class WatchdogSettings(msgspec.Struct, frozen=True, kw_only=True):
     timeout_ms: int = 15_000
 
 
-# ---- [alerts], [console] and [store] ---------------------------------------------------------------------------------
 # [alerts] says as whom agents run, and where answers to alerts are received. What is told to whom stands in the CIB; here stands what a
 # writer of the CIB may not choose. [console] says where this node shows the cluster to browsers and programs. Nodes may differ in both.
 # [store] names the two nodes that keep the cluster's small store of values, and where clients of etcd find it (docs/store.md).
@@ -114,7 +113,6 @@ class WatchdogSettings(msgspec.Struct, frozen=True, kw_only=True):
 
 Tell = Callable[[tuple[str | int, ...], Said, Said], None]  # takes a mistake: its key, what is wrong, the remedy
 
-# ---- [alerts] --------------------------------------------------------------------------------------------------------
 
 _URL = lazy_pattern(r"https?://[^\s?#]+")
 
@@ -163,7 +161,9 @@ def alerts_table(table: Mapping[str, Any], mistake: Tell) -> AlertsTable:
         )
     for name in ("answer_certificate", "answer_certificate_key"):
         if table[name] and not str(table[name]).startswith("/"):
-            mistake(("alerts", name), say("mistakes.no-path", value=repr(table[name])), say("mistakes.begin-with-slash"))
+            mistake(
+                ("alerts", name), say("mistakes.no-path", value=repr(table[name])), say("mistakes.begin-with-slash")
+            )
     if bool(table["answer_certificate"]) != bool(table["answer_certificate_key"]):
         mistake(
             ("alerts", "answer_certificate_key"),
@@ -178,8 +178,6 @@ def alerts_table(table: Mapping[str, Any], mistake: Tell) -> AlertsTable:
         certificate_key=table["answer_certificate_key"],
     )
 
-
-# ---- [console] -------------------------------------------------------------------------------------------------------
 
 PRIVILEGED_PORTS = 1024
 NAMES_MAX = 16
@@ -210,7 +208,9 @@ def console_table(table: Mapping[str, Any], mistake: Tell) -> ConsoleTable:
     """Build [console] from the table's values; each mistake is told with its key, what is wrong and the remedy."""
     for name in ("certificate", "certificate_key"):
         if table[name] and not str(table[name]).startswith("/"):
-            mistake(("console", name), say("mistakes.no-path", value=repr(table[name])), say("mistakes.begin-with-slash"))
+            mistake(
+                ("console", name), say("mistakes.no-path", value=repr(table[name])), say("mistakes.begin-with-slash")
+            )
     if bool(table["certificate"]) != bool(table["certificate_key"]):
         remedy = say("mistakes.write-both")
         mistake(("console", "certificate_key"), say("mistakes.certificate-alone"), remedy)
@@ -219,11 +219,18 @@ def console_table(table: Mapping[str, Any], mistake: Tell) -> ConsoleTable:
         if not _is_host(name):
             mistake(("console", "names"), say("mistakes.no-host", name=name), say("mistakes.write-host"))
     if len(names) > NAMES_MAX:
-        mistake(("console", "names"), say("mistakes.many-names", count=len(names)), say("mistakes.write-at-most", most=NAMES_MAX))
+        mistake(
+            ("console", "names"),
+            say("mistakes.many-names", count=len(names)),
+            say("mistakes.write-at-most", most=NAMES_MAX),
+        )
     return ConsoleTable(
-        listen=_console_address(table, "listen", mistake), metrics=_console_address(table, "metrics_listen", mistake), names=names,
-        certificate=table["certificate"], certificate_key=table["certificate_key"],
-    )  # fmt: skip
+        listen=_console_address(table, "listen", mistake),
+        metrics=_console_address(table, "metrics_listen", mistake),
+        names=names,
+        certificate=table["certificate"],
+        certificate_key=table["certificate_key"],
+    )
 
 
 def _console_address(table: Mapping[str, Any], name: str, mistake: Tell) -> tuple[str, int] | None:
@@ -249,8 +256,6 @@ def _is_host(name: str) -> bool:
     return True
 
 
-# ---- [store] ---------------------------------------------------------------------------------------------------------
-
 ETCD_PORT = 2379
 PATRONI = {"postgres": "/service/"}  # its user and its keys, as Patroni and its packages have them
 
@@ -273,8 +278,17 @@ def store_table(table: Mapping[str, Any], mistake: Tell) -> StoreTable:
         return StoreTable()
     allow = PATRONI if table["allow"] is None else dict(table["allow"])
     for user, prefix in allow.items():
-        if not isinstance(prefix, str) or not prefix.startswith("/") or not prefix.endswith("/") or not prefix.isprintable():
-            mistake(("store", "allow"), say("store.no-prefix", user=user, value=repr(prefix)[:60]), say("store.write-prefix"))
+        if (
+            not isinstance(prefix, str)
+            or not prefix.startswith("/")
+            or not prefix.endswith("/")
+            or not prefix.isprintable()
+        ):
+            mistake(
+                ("store", "allow"),
+                say("store.no-prefix", user=user, value=repr(prefix)[:60]),
+                say("store.write-prefix"),
+            )
             return StoreTable(nodes=nodes)
     return StoreTable(nodes=nodes, listen=_store_address(str(table["listen"]), mistake), allow=allow)
 

@@ -73,7 +73,9 @@ def examined(agreed: Agreed, raw: Raw) -> Agreed:
         if chosen.engine == "corosync":
             corosync_conf.write(chosen)
     except SettingsError as error:
-        raise ChangeError(say("changes.lines", sentences=tuple(_sentence(mistake, raw) for mistake in error.mistakes))) from None
+        raise ChangeError(
+            say("changes.lines", sentences=tuple(_sentence(mistake, raw) for mistake in error.mistakes))
+        ) from None
     except ValueError as error:
         raise ChangeError(said_by(error)) from None
     return _kept(agreed, chosen)

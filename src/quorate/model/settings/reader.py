@@ -38,8 +38,14 @@ class Reader:
             tables = msgspec.convert(values_of(self._text).get("links", []), list[_LinkTable])
             return NetworkLinks(tuple(_link(table) for table in tables if table.addresses))
         except (ValueError, msgspec.ValidationError) as error:
-            raise SettingsError([Mistake(source=self._source, line=0, key="", what=str(error), remedy=CORRECT_IT)]) from None
+            raise SettingsError(
+                [Mistake(source=self._source, line=0, key="", what=str(error), remedy=CORRECT_IT)]
+            ) from None
 
 
 def _link(table: _LinkTable) -> UdpLink:
-    return UdpLink(name=table.name, port=0, addresses={node: str(ipaddress.ip_address(text)) for node, text in table.addresses.items()})
+    return UdpLink(
+        name=table.name,
+        port=0,
+        addresses={node: str(ipaddress.ip_address(text)) for node, text in table.addresses.items()},
+    )

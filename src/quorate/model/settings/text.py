@@ -66,9 +66,6 @@ def _says(text: str, present: Settings, agreed: Agreed) -> bool:
     return found == local and Agreed.of(found).watchdog_ms in (agreed.watchdog_ms, 0)
 
 
-# ---- blocks ---------------------------------------------------------------------------------------------------------
-
-
 class _Block(msgspec.Struct):
     """The text of one table of the file. `name` "": the top of the file. `is_row`: [[name]]. `place`: which row of its kind, from 0."""
 
@@ -111,9 +108,6 @@ def _left_over(text: str) -> str:
     return "".join(rest) if any(line.strip() for line in rest) else ""
 
 
-# ---- editing --------------------------------------------------------------------------------------------------------
-
-
 def _edited(text: str, present: Settings, agreed: Agreed, is_explicit: bool) -> str:
     """The text with the agreed values put in. `is_explicit`: ids of nodes and numbers of links are written out, also where the file leaves
     them to be found."""
@@ -152,7 +146,9 @@ def _set_table(blocks: list[_Block], name: str, values: Raw) -> None:
     _change(block, lambda document: document if not name else document[name], name, values)
 
 
-def _set_rows(blocks: list[_Block], name: str, order: Sequence[Any], rows: dict[Any, Raw], key: str, is_explicit: bool) -> None:
+def _set_rows(
+    blocks: list[_Block], name: str, order: Sequence[Any], rows: dict[Any, Raw], key: str, is_explicit: bool
+) -> None:
     """Change, remove and add the rows of a table. `order`: the keys of the rows as they stand in the file."""
     for block in [each for each in blocks if each.name == name]:
         row = rows.pop(order[block.place], None)
@@ -216,9 +212,6 @@ def _default(table: str, key: str, values: Raw) -> Any:  # noqa: ANN401 - of any
     if (table, key) == ("arbiters", "options"):
         return {}
     return _DEFAULTS.get((table, key))
-
-
-# ---- new text -------------------------------------------------------------------------------------------------------
 
 
 def _new_row(name: str, row: Raw, is_explicit: bool) -> str:

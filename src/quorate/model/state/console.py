@@ -42,7 +42,9 @@ class Token(msgspec.Struct, frozen=True, kw_only=True):
     ends_at: int
 
     def secret(self, version: int) -> Secret:
-        return Secret(resource=TOKENS, parameter=self.name, value=msgspec.json.encode(self).decode(), changed_at=version)
+        return Secret(
+            resource=TOKENS, parameter=self.name, value=msgspec.json.encode(self).decode(), changed_at=version
+        )
 
 
 class Closed(msgspec.Struct, frozen=True, kw_only=True):
@@ -89,7 +91,9 @@ def book_of(secrets: Iterable[Secret]) -> Book:
     known = list(secrets)
     closed = (_read(secret, Closed) for secret in known if secret.resource == CLOSED)
     keys = (secret.value or "" for secret in known if (secret.resource, secret.parameter) == (KEYS, SESSIONS))
-    return Book(key=next(keys, ""), tokens=tokens_of(known), closed={each.user: each.at for each in closed if each is not None})
+    return Book(
+        key=next(keys, ""), tokens=tokens_of(known), closed={each.user: each.at for each in closed if each is not None}
+    )
 
 
 def _read(secret: Secret, kind: type[Kind]) -> Kind | None:

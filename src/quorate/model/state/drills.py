@@ -74,7 +74,10 @@ class DrillRecord(msgspec.Struct, frozen=True, kw_only=True):
     def with_news(self, news: DrillRecord) -> DrillRecord:
         """Add news. It replaces the check of the same service and the drill with the same id, whatever times they carry."""
         checked = {check.service for check in news.checks}
-        checks = {check.service: check for check in (*(check for check in self.checks if check.service not in checked), *news.checks)}
+        checks = {
+            check.service: check
+            for check in (*(check for check in self.checks if check.service not in checked), *news.checks)
+        }
         drills = {drill.id: drill for drill in (*self.drills, *news.drills)}
         return DrillRecord(
             checks=_newest(checks.values(), CHECKS_MAX),  # type: ignore[arg-type]

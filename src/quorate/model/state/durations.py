@@ -71,7 +71,10 @@ def merged(one: Durations, other: Durations) -> dict[str, Took]:
         before = found.get(name, Took())
         longest = max(before, took, key=lambda each: each.longest_ms)
         found[name] = Took(
-            runs=before.runs + took.runs, longest_ms=longest.longest_ms, at=longest.at,
-            cut_off=before.cut_off + took.cut_off, cut_off_ms=max(before.cut_off_ms, took.cut_off_ms),
-        )  # fmt: skip
+            runs=before.runs + took.runs,
+            longest_ms=longest.longest_ms,
+            at=longest.at,
+            cut_off=before.cut_off + took.cut_off,
+            cut_off_ms=max(before.cut_off_ms, took.cut_off_ms),
+        )
     return found

@@ -64,4 +64,6 @@ def with_outcome(record: Mapping[str, Tried], target: str, outcome: Tried) -> di
     """Add a fencing that has just ended. It counts as the latest: times from before the clock was set back are moved in front of it."""
     before, now = record.get(target, Tried()), max(outcome.worked_at, outcome.failed_at)
     worked_at, failed_at = (at if at <= now else now - 1 for at in (before.worked_at, before.failed_at))
-    return merged({**record, target: msgspec.structs.replace(before, worked_at=worked_at, failed_at=failed_at)}, target, outcome)
+    return merged(
+        {**record, target: msgspec.structs.replace(before, worked_at=worked_at, failed_at=failed_at)}, target, outcome
+    )

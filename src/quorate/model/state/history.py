@@ -21,7 +21,6 @@ from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence, say
 from quorate.model.untrusted import decode_json
 
-# ---- lineages --------------------------------------------------------------------------------------------------------
 # Which changes a configuration has behind it, in a few numbers: how far it came in each lineage.
 # A position alone does not tell whether the newer of two configurations holds what the older one has: two nodes that were alone one after
 # the other count from the same epoch. So each lineage is marked by its first change. Bounded: the last `LINEAGES_MAX` in which something
@@ -72,14 +71,15 @@ def parted_at(one: Reaches, other: Reaches) -> Position | None:
 
 def changes_since(reaches: Reaches, base: Position) -> int:
     """How many there are after `base`, which it has behind it."""
-    return sum(each.index - (base.index if each.lineage == base.lineage else 0) for each in reaches if each.lineage >= base.lineage)
+    return sum(
+        each.index - (base.index if each.lineage == base.lineage else 0)
+        for each in reaches
+        if each.lineage >= base.lineage
+    )
 
 
 def _same(reaches: Sequence[Reach], wanted: Reach) -> Reach | None:
     return next((each for each in reaches if (each.lineage, each.first) == (wanted.lineage, wanted.first)), None)
-
-
-# ---- with a stored configuration: a comment behind the document, which earlier versions pass over ---------------------
 
 
 def comment(reaches: Reaches) -> bytes:
@@ -96,8 +96,6 @@ def in_comment(document: bytes) -> Reaches:
     parts = (word.split(":") for word in match[1].decode().split())
     return tuple(Reach(int(lineage), first, int(index)) for lineage, first, index in parts)
 
-
-# ---- records ---------------------------------------------------------------------------------------------------------
 
 DIRECTORY = "history"  # in the state directory
 FORKS = "forks"  # beside the state's generations
@@ -196,9 +194,6 @@ def _record(payload: bytes) -> Record | Unreadable:
 
 def _digest(data: bytes) -> bytes:
     return hashlib.blake2b(data, digest_size=8).digest()
-
-
-# ---- notes beside forks -----------------------------------------------------------------------------------------------
 
 
 class LossNote(msgspec.Struct, frozen=True, kw_only=True):

@@ -41,5 +41,7 @@ def _bounded(processes: Mapping[str, Sequence[str]]) -> dict[str, list[str]]:
     bounded = {}
     for resource in sorted(processes)[:RESOURCES_MAX]:
         names = [one_line(name)[:_NAME_CHARACTERS_MAX] for name in processes[resource][:PROCESSES_MAX]]
-        bounded[one_line(resource)[:_RESOURCE_CHARACTERS_MAX]] = names + ["..."] * (len(processes[resource]) > PROCESSES_MAX)
+        bounded[one_line(resource)[:_RESOURCE_CHARACTERS_MAX]] = names + ["..."] * (
+            len(processes[resource]) > PROCESSES_MAX
+        )
     return bounded

@@ -49,7 +49,9 @@ def decode(value: str | None) -> tuple[KnownLinkFault, ...]:
 def format_mtu_faults(faults: Mapping[str, Iterable[KnownLinkFault]], of_node: str = "") -> Iterator[Sentence]:
     """Describe the paths that lose large packets, link by link. `faults` are by the node that has noticed them. With `of_node`, only the
     paths from and to that node are described."""
-    limits: dict[str, dict[tuple[str, str], int]] = {}  # by link, then by sender and receiver; 0: the sender does not adapt
+    limits: dict[
+        str, dict[tuple[str, str], int]
+    ] = {}  # by link, then by sender and receiver; 0: the sender does not adapt
     for node, noticed in faults.items():
         for fault in noticed:
             if of_node not in ("", node, fault.peer):

@@ -58,7 +58,10 @@ def decode(data: bytes) -> dict[bytes, bytes]:
     """The values in a backup. Raises BackupError."""
     try:
         file = decode_json(data, _File)
-        binary = {base64.b64decode(key, validate=True): base64.b64decode(value, validate=True) for key, value in file.binary.items()}
+        binary = {
+            base64.b64decode(key, validate=True): base64.b64decode(value, validate=True)
+            for key, value in file.binary.items()
+        }
     except (msgspec.MsgspecError, binascii.Error, ValueError) as error:
         raise BackupError(say("store.no-backup", why=str(error))) from None
     if file.format != FORMAT:

@@ -137,7 +137,6 @@ def is_within(key: bytes, start: bytes, end: bytes) -> bool:
     return key == start if not end else key >= start and (end == b"\0" or key < end)
 
 
-# ---- on the disk -----------------------------------------------------------------------------------------------------
 # What a node's disk has of the store: the values, the log behind them, and the crew.
 # The *crew* are the disks that must have every acknowledged change. A disk has an identity of its own: a renamed node keeps it, and a
 # replaced disk is another one.

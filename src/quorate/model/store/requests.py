@@ -18,14 +18,14 @@ from .entries import Delete, Event, KeyValue, Put, Refill, Transaction
 from .won import DISABLED
 
 SOCKET_NAME = "store.sock"
-ETCD_SOCKET_NAME = "store-etcd.sock"  # for the process that speaks to clients of etcd: it gets only keys that begin with `PUBLIC`
+ETCD_SOCKET_NAME = (
+    "store-etcd.sock"  # for the process that speaks to clients of etcd: it gets only keys that begin with `PUBLIC`
+)
 ETCD_VERSION = "3.4.0"  # as which it answers: from there on Patroni uses the prefix /v3
 ETCD_USER = "quorate-store"  # as which it runs, where there is such a user
 PUBLIC = b"/"  # keys of other programs begin so
 OWN = b"quorate/"  # and the store's own so, which all have a lease
 FRAME_BYTES_MAX = 8 * 1024 * 1024  # an answer may be the whole store
-
-# ---- questions ------------------------------------------------------------------------------------------------------
 
 
 class Do(msgspec.Struct, frozen=True, tag="do"):
@@ -110,8 +110,6 @@ class Part(msgspec.Struct, frozen=True, tag="part"):
 
 
 Request = Union[Do, Read, Grant, Renew, Revoke, Claim, Release, Claims, Restore]
-
-# ---- answers --------------------------------------------------------------------------------------------------------
 
 
 class TransactionDone(msgspec.Struct, frozen=True, kw_only=True, tag="done"):
@@ -236,7 +234,6 @@ def decode_answer(data: bytes) -> Answered:
     return decoded(_answer_decoder, data)
 
 
-# ---- the keys of a request -------------------------------------------------------------------------------------------
 # Which keys of the store a request touches: so that a program gets only those that are its own.
 
 
@@ -269,9 +266,6 @@ def end_of(prefix: bytes) -> bytes:
     """The first key behind all that begin so; a zero byte where there is none."""
     short = prefix.rstrip(b"\xff")
     return short[:-1] + bytes((short[-1] + 1,)) if short else b"\0"
-
-
-# ---- refusals --------------------------------------------------------------------------------------------------------
 
 
 def is_disabled(answer: Unavailable) -> bool:

@@ -15,8 +15,16 @@ DISABLED = "disabled"
 PART_MAX = 1000
 _NAME_CHARACTERS_MAX = 255
 LASTING = (  # until somebody does something
-    "may-be-old", "missing-disk", "new-disk", "other-store", "held-for-off", "disk", "disk-full", "disk-slow", DISABLED,
-)  # fmt: skip
+    "may-be-old",
+    "missing-disk",
+    "new-disk",
+    "other-store",
+    "held-for-off",
+    "disk",
+    "disk-full",
+    "disk-slow",
+    DISABLED,
+)
 
 
 class Won(msgspec.Struct, frozen=True):

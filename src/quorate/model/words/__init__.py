@@ -111,7 +111,6 @@ class _Writer(string.Formatter):
         return str(super().format_field(value, format_spec))
 
 
-# ---- errors ----------------------------------------------------------------------------------------------------------
 # Errors that say what is wrong as a code with fields.
 
 

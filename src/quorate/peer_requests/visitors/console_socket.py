@@ -35,7 +35,6 @@ from quorate.tools.masks import Masks
 
 from .judge import Authenticator, Refused
 
-# ---- scopes ----------------------------------------------------------------------------------------------------------
 # What a visitor of the console may ask the manager: no more than his session or token permits, whoever speaks for him.
 # His rights by the access lists are the manager's to judge. `read` asks for the status only. `operate` may do what the console's buttons
 # do: the same functions that judge access lists compare a change of the configuration with `OPERATING`. The console itself may look,
@@ -60,7 +59,9 @@ _WHO = "visitor"
 def _refuses(who: Judged, node: str, request: protocol.Request) -> str:
     """Why the scope does not permit it; "" if it does. `node`: about which a link of an alert may give the answer."""
     is_patch = isinstance(request, protocol.CibChange) and request.kind == "patch" and not request.forced
-    if not CONSOLE_BACKEND.allows(Role.AUTHENTICATED, request) or (isinstance(request, protocol.CibChange) and not is_patch):
+    if not CONSOLE_BACKEND.allows(Role.AUTHENTICATED, request) or (
+        isinstance(request, protocol.CibChange) and not is_patch
+    ):
         return f"The console never asks for this ({type(request).__name__})"
     if isinstance(request, _FOLLOWING):
         return ""
@@ -120,9 +121,6 @@ def _with_lists(cib: Cib) -> None:
             pair.set("value", "true")
     added = etree.SubElement(options, "cluster_property_set", id="visitor-options")
     etree.SubElement(added, "nvpair", id="visitor-enable-acl", name="enable-acl", value="true")
-
-
-# ---- the socket ------------------------------------------------------------------------------------------------------
 
 
 CLIENT = "console"
@@ -198,7 +196,9 @@ class ConsoleSocket:
             await _say(writer, _reply(request, RC_SILENT, f"The cluster does not run on this node ({why})"))
         except Exception as error:  # whatever the console sends, it does not end this process
             self._complain(f"a request of the console: {type(error).__name__}: {error}")
-            await _say(writer, _reply(request, RC_INTERNAL, "The courier of this node has made a mistake. The log says more."))
+            await _say(
+                writer, _reply(request, RC_INTERNAL, "The courier of this node has made a mistake. The log says more.")
+            )
         finally:
             if isinstance(request, protocol.Subscribe):  # without the manager the console has to connect anew
                 writer.close()
@@ -242,8 +242,6 @@ class ConsoleSocket:
             case _:
                 await self._own(request, writer)
 
-    # ---- who asks ---------------------------------------------------------------------------------------------------
-
     async def _judged(self, proof: str) -> Judged:
         found = await self._judge.visitor(proof)
         if not found.user or found.user in acl.UNRESTRICTED:
@@ -260,9 +258,9 @@ class ConsoleSocket:
             return True
         if not isinstance(answer, protocol.Reply) or not isinstance(answer.data, bytes):
             return not isinstance(answer, protocol.Reply) or answer.rc != RC_NO_SUCH
-        return any(pair.get("id-ref") or is_true(pair.get("value")) for pair in parse_fragment(answer.data).iter("nvpair"))
-
-    # ---- the manager ------------------------------------------------------------------------------------------------
+        return any(
+            pair.get("id-ref") or is_true(pair.get("value")) for pair in parse_fragment(answer.data).iter("nvpair")
+        )
 
     async def _for(self, given: visits.For, writer: asyncio.StreamWriter) -> None:
         who = await self._judge.visitor(given.proof)
@@ -277,7 +275,9 @@ class ConsoleSocket:
             await self._check(request.xml or b"")
         if isinstance(request, protocol.TakeoverAsked):
             request = msgspec.structs.replace(request, by=f"the link of {who.incident}" if who.incident else "")
-        named = msgspec.structs.replace(request, user=who.user or OWN, groups=who.groups, client=CLIENT, serial=given.serial)
+        named = msgspec.structs.replace(
+            request, user=who.user or OWN, groups=who.groups, client=CLIENT, serial=given.serial
+        )
         await self._pass_on(named, writer)
 
     async def _check(self, patch: bytes) -> None:

@@ -29,7 +29,6 @@ from quorate.model.words import in_words
 from . import sessions
 from .sessions import Codes, RevokedSessions, Session
 
-# ---- accounts --------------------------------------------------------------------------------------------------------
 # Whether a user still has an account on this node, and in which groups he is.
 # Who has none any more has no rights, whatever token or session names him. A directory service that does not answer says nothing about
 # anybody: who was found in the last hour keeps the groups that he had, so that an operator can act while the network is in trouble. Who
@@ -98,9 +97,6 @@ class Accounts:
             self._known.pop(user, None)
 
 
-# ---- visitors --------------------------------------------------------------------------------------------------------
-
-
 LEFT = "console-left"  # in the state directory
 CODE_CHARACTERS_MAX = 64
 _BOOK = msgspec.json.Decoder(Book)
@@ -120,9 +116,14 @@ class Authenticator:
     be used."""
 
     def __init__(
-        self, where: Places, *, is_plain: bool, now: Callable[[], int] = clock.wall, accounts: Accounts | None = None,
+        self,
+        where: Places,
+        *,
+        is_plain: bool,
+        now: Callable[[], int] = clock.wall,
+        accounts: Accounts | None = None,
         complain: Callable[[str], None] = lambda text: None,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._where, self._is_plain, self.now = where, is_plain, now
         self._accounts = accounts or Accounts()
         self._codes = Codes()
@@ -130,8 +131,6 @@ class Authenticator:
         self._mark = (0, 0)
         self._book = Book()
         self._key = ""
-
-    # ---- who asks ---------------------------------------------------------------------------------------------------
 
     async def visitor(self, proof: str) -> Judged:
         """Find out who a visitor is, from a token or a session. Raises Refused."""
@@ -195,8 +194,6 @@ class Authenticator:
         is_ours = bool(key and asked.link) and (is_marked or signed.read(asked.link, Duty, key, DUTY) is not None)
         return f"link {token_hash(asked.link)}" if is_ours else ""
 
-    # ---- links and sessions -----------------------------------------------------------------------------------------
-
     def invite(self, user: str, scope: Scope, by: str) -> str:
         """The code of a link for `user`, which `by` has asked for."""
         self.book()
@@ -216,7 +213,13 @@ class Authenticator:
         now = self.now()
         began_at = max(now, self.book().closed.get(invited.user, 0) + 1)  # who was let in again in the same second
         return self._begin(
-            Session(id=secrets.token_hex(16), user=invited.user, scope=invited.scope, began_at=began_at, ends_at=now + SESSION_SECONDS)
+            Session(
+                id=secrets.token_hex(16),
+                user=invited.user,
+                scope=invited.scope,
+                began_at=began_at,
+                ends_at=now + SESSION_SECONDS,
+            )
         )
 
     def _void(self, code: str) -> Refused:
@@ -238,7 +241,13 @@ class Authenticator:
         duty = self.duty(link)
         return self._begin(
             Session(
-                id=secrets.token_hex(16), user="", scope="read", began_at=self.now(), ends_at=duty.until, incident=incident, node=duty.node
+                id=secrets.token_hex(16),
+                user="",
+                scope="read",
+                began_at=self.now(),
+                ends_at=duty.until,
+                incident=incident,
+                node=duty.node,
             )
         )
 
@@ -265,8 +274,6 @@ class Authenticator:
             self._key = sessions.key_in(self._where.state)
         return self._key
 
-    # ---- what the cluster says --------------------------------------------------------------------------------------
-
     def book(self) -> Book:
         """The console's book of keys and access, as it is at this moment; one that cannot be read lets nobody in."""
         path = self._where.console / BOOK
@@ -275,7 +282,9 @@ class Authenticator:
             if (mark := (facts.st_ino, facts.st_mtime_ns)) != self._mark:
                 former, self._book = self._book, decoded(_BOOK, Path(path).read_bytes())
                 self._mark = mark
-                for user in self._book.closed.keys() - {user for user, at in former.closed.items() if at == self._book.closed.get(user)}:
+                for user in self._book.closed.keys() - {
+                    user for user, at in former.closed.items() if at == self._book.closed.get(user)
+                }:
                     self._codes.close(user)  # links that were printed before
         except (OSError, msgspec.MsgspecError):
             self._book, self._mark = Book(), (0, 0)

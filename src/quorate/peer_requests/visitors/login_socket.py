@@ -70,9 +70,13 @@ class LoginSocket:
         own = "root" if uid == 0 else await looked_up(_name_of, uid)
         user = question.user or own
         if not is_trusted and user != own:
-            return Opened(rc=RC_PERMISSION, problem=f"{own} may open the console for himself only; root may for everybody")
+            return Opened(
+                rc=RC_PERMISSION, problem=f"{own} may open the console for himself only; root may for everybody"
+            )
         if not self._judge.book().key:
-            return Opened(rc=RC_UNAVAILABLE, problem="the cluster has not given this console its keys yet; try again in a moment")
+            return Opened(
+                rc=RC_UNAVAILABLE, problem="the cluster has not given this console its keys yet; try again in a moment"
+            )
         try:
             base, fingerprint, authority = self._place()
         except (OSError, ValueError) as error:

@@ -38,7 +38,9 @@ class Session(msgspec.Struct, frozen=True, kw_only=True):
     ends_at: int
     incident: str = ""
     node: str = ""
-    closed_at: int | None = None  # the user's `Closed.at` when the session began, or 0; None in a session of an earlier release
+    closed_at: int | None = (
+        None  # the user's `Closed.at` when the session began, or 0; None in a session of an earlier release
+    )
 
 
 def signed(session: Session, key: str, place: str) -> str:
@@ -65,7 +67,6 @@ def key_in(state: Path) -> str:
     return made
 
 
-# ---- sessions that were left -----------------------------------------------------------------------------------------
 # Sessions that somebody has left before their time. They stay ended when the console is started again.
 # Each is a line of a file that was opened with root's rights: its number and when it would end.
 
@@ -105,7 +106,9 @@ class RevokedSessions:
     def _read(self, now: int) -> None:
         lines = os.pread(self._file, os.fstat(self._file).st_size, 0).decode("ascii", "replace").splitlines()
         known = (line.split(" ") for line in lines)
-        self._ends = {each[0]: int(each[1]) for each in known if len(each) == 2 and each[1].isdecimal() and int(each[1]) > now}
+        self._ends = {
+            each[0]: int(each[1]) for each in known if len(each) == 2 and each[1].isdecimal() and int(each[1]) > now
+        }
         os.ftruncate(self._file, 0)
         self._write(self._ends)
 
@@ -114,7 +117,6 @@ class RevokedSessions:
             os.write(self._file, "".join(f"{session} {ends_at}\n" for session, ends_at in sessions.items()).encode())
 
 
-# ---- codes of links --------------------------------------------------------------------------------------------------
 # One-time codes of links: each is good once, for some minutes, in this process. No input or output.
 # Each user who asks for links has places of his own: many links of one make no link of another void.
 

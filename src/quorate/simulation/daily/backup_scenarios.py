@@ -52,7 +52,9 @@ def _brought_back(day: Day, saved: bytes, was_well: bool, when: str) -> str:
     while not answers and day.world.now < end:  # as the command does
         day.wait(10, 10)
     if not day.rests(QUIET_NS) and was_well:
-        raise Violation("late-rest", f"a backup was brought back {when}, and {QUIET_NS // SECOND} s later: {idle.busy(day.cluster)}")
+        raise Violation(
+            "late-rest", f"a backup was brought back {when}, and {QUIET_NS // SECOND} s later: {idle.busy(day.cluster)}"
+        )
     return f"a backup is brought back {when}: {answers}"
 
 

@@ -57,7 +57,11 @@ def bundle_container_hangs(day: Day) -> str:
     if is_well:
         day.wait(BACK_S * 500, BACK_S * 500)
         if guest.machine.is_on and guest.machine.boot == boot:
-            day.must(f"{guest.name} has not answered for {BACK_S // 2} s", "its container was not stopped", "bundle-stays-down")
+            day.must(
+                f"{guest.name} has not answered for {BACK_S // 2} s",
+                "its container was not stopped",
+                "bundle-stays-down",
+            )
         _must_serve_again(day, f"{guest.name} has hung")
     return f"{guest.name} hangs"
 
@@ -82,7 +86,9 @@ def bundle_looked_for(day: Day) -> str:
     if not day.is_well() or (guest := _one(day)) is None:
         return ""
     (host,) = day.cluster.owners(guest.container)
-    resource, node = day.luck.choice(((guest.name, None), (guest.container, None), (None, host), (INSIDE, None), (None, None)))
+    resource, node = day.luck.choice(
+        ((guest.name, None), (guest.container, None), (None, host), (INSIDE, None), (None, None))
+    )
     lives = {each.name: dict(each.machine.services) for each in day.cluster.remotes.values()}
     was_promoted = any(life.is_promoted for life in guest.machine.services.values())
     serial, request = day.cluster.new_request("refresh")
@@ -91,7 +97,9 @@ def bundle_looked_for(day: Day) -> str:
     day.rests()
     told = f"{resource or 'all'} is looked for on {node or 'all nodes'}"
     for name, before in lives.items():
-        if any(day.cluster.remotes[name].machine.services.get(resource) is not life for resource, life in before.items()):
+        if any(
+            day.cluster.remotes[name].machine.services.get(resource) is not life for resource, life in before.items()
+        ):
             day.must(told, f"the service in {name} was stopped", "stopped-in-vain")
     if was_promoted and not guest.machine.services[INSIDE].is_promoted:
         day.must(told, f"the service in {guest.name} was demoted", "stopped-in-vain")
@@ -126,7 +134,9 @@ def bundle_shrinks(day: Day) -> str:
     day.rests(BACK_S * SECOND)
     day.cluster.observers.remove(emptied)
     told = "box is deleted" if is_deleted else "box has one replica less"
-    left = [each.name for each in day.cluster.remotes.values() if isinstance(each, ContainerNode) and each.machine.is_on]
+    left = [
+        each.name for each in day.cluster.remotes.values() if isinstance(each, ContainerNode) and each.machine.is_on
+    ]
     if len(left) != (0 if is_deleted else 1):
         day.must(told, f"these containers run: {' '.join(left) or 'none'}", "container-not-emptied")
     day.write("resources", whole)
@@ -137,4 +147,4 @@ def bundle_shrinks(day: Day) -> str:
 ACTS: dict[str, Act] = {
     run.__name__.replace("_", "-"): run
     for run in (bundle_container_dies, bundle_container_hangs, bundle_stop_fails, bundle_looked_for, bundle_shrinks)
-}  # fmt: skip
+}

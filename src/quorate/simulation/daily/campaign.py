@@ -37,9 +37,21 @@ from . import (
 )
 from .run import Day, DayOutcome, Playbook, Shell
 
-FAULT_ACTS = {name: functools.partial(Day.suffer, kind=row.fault) for name, row in FAULTS.items() if Campaign.DAILY in row.drawn_by}
+FAULT_ACTS = {
+    name: functools.partial(Day.suffer, kind=row.fault)
+    for name, row in FAULTS.items()
+    if Campaign.DAILY in row.drawn_by
+}
 NAMED = update_scenarios.ACTS | bundle_scenarios.ACTS | fencing_scenarios.ACTS | strangers.NAMED
-ACTS = scenarios.ACTS | defences.ACTS | backup_scenarios.ACTS | strangers.STRANGERS | late_scenarios.ACTS | drill_scenarios.ACTS | NAMED
+ACTS = (
+    scenarios.ACTS
+    | defences.ACTS
+    | backup_scenarios.ACTS
+    | strangers.STRANGERS
+    | late_scenarios.ACTS
+    | drill_scenarios.ACTS
+    | NAMED
+)
 ACTS |= FAULT_ACTS
 
 
@@ -52,7 +64,9 @@ def _put_right(day: Day) -> None:
 
 
 HARMLESS = scenarios.HARMLESS | backup_scenarios.HARMLESS | strangers.HARMLESS
-BOOK = Playbook(acts=ACTS, harmless=HARMLESS, remote=remote_scenarios.REMOTE, named=NAMED, faults=FAULT_ACTS, put_right=_put_right)
+BOOK = Playbook(
+    acts=ACTS, harmless=HARMLESS, remote=remote_scenarios.REMOTE, named=NAMED, faults=FAULT_ACTS, put_right=_put_right
+)
 
 
 def play(day: Day) -> DayOutcome:
@@ -96,7 +110,9 @@ def _replay(outcome: DayOutcome, lines: int, chosen: str) -> int:
     if outcome.violation:
         tell(outcome, lines, chosen)
         return 1
-    print(f"seed {outcome.seed}: no violation, {outcome.virtual_s:.0f} s of virtual time, trace digest {outcome.digest:08x}")
+    print(
+        f"seed {outcome.seed}: no violation, {outcome.virtual_s:.0f} s of virtual time, trace digest {outcome.digest:08x}"
+    )
     return 0
 
 

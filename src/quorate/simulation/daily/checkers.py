@@ -93,7 +93,8 @@ class Order(Observer):
                 for running in other.machine.agents.values():
                     if running.operation == action and running.resource.partition(":")[0] in first:
                         raise Violation(
-                            "begun-too-early", f"{effect.resource} starts on {node} while {running.resource} {action} runs on {name}"
+                            "begun-too-early",
+                            f"{effect.resource} starts on {node} while {running.resource} {action} runs on {name}",
                         )
 
 
@@ -149,7 +150,9 @@ class Health(Observer):
 
     def lost_power(self, node: str) -> None:
         """Excuses a node that has lost its power. An old order may do that when all is well again, and the others do not know why."""
-        if not isinstance(self._cluster.places.get(node), ContainerNode):  # a node that was renamed has no place under this name
+        if not isinstance(
+            self._cluster.places.get(node), ContainerNode
+        ):  # a node that was renamed has no place under this name
             self.excuse(node)
 
     def reported(self, node: str, report: fx.Report) -> None:
@@ -158,7 +161,9 @@ class Health(Observer):
             return
         nodes = self._cluster.nodes
         self._forgotten.discard(node)
-        if not any(each.manager is not None and each.manager.situation.synced and not each.departed for each in nodes.values()):
+        if not any(
+            each.manager is not None and each.manager.situation.synced and not each.departed for each in nodes.values()
+        ):
             self._forgotten.update(name for name, each in nodes.items() if each.departed)
 
     def self_fenced(self, node: str, cause: str) -> None:
@@ -169,7 +174,11 @@ class Health(Observer):
             raise Violation("ended-itself", f"nothing was wrong, and {node} ended itself: {cause}")
 
     def ended(self, node: str, effect: fx.RunAgent, rc: int) -> None:
-        if effect.operation in ("stop", "demote") and rc and effect.resource in self._cluster.places[node].machine.services:
+        if (
+            effect.operation in ("stop", "demote")
+            and rc
+            and effect.resource in self._cluster.places[node].machine.services
+        ):
             if self._cluster.agents.is_made_to_fail(node, effect):
                 self.excuse(node)
 
@@ -182,7 +191,9 @@ class Health(Observer):
             manager = self._cluster.nodes[by].manager
             fences = manager.state.fences.values() if manager is not None else ()
             causes = [fence.request.cause for fence in fences if fence.request.target == target]
-            raise Violation("healthy-fenced", f"{by} fences {target}, which has had no trouble: {causes[-1] if causes else '?'}")
+            raise Violation(
+                "healthy-fenced", f"{by} fences {target}, which has had no trouble: {causes[-1] if causes else '?'}"
+            )
 
 
 class Calm(Observer):
@@ -197,7 +208,9 @@ class Calm(Observer):
 
     def ended_life(self, node: str, resource: str) -> None:
         if self.expected:
-            raise Violation("stopped-in-vain", f"{resource} is stopped on {node}, and all that happened was: {self.expected}")
+            raise Violation(
+                "stopped-in-vain", f"{resource} is stopped on {node}, and all that happened was: {self.expected}"
+            )
 
 
 class Restless(Observer):
@@ -264,7 +277,12 @@ class Frozen(Observer):
         policy = "" if found is None else str(found.get("value"))
         life = self._cluster.nodes[node].machine.services.get(effect.resource)
         wanted = expected(configuration, len(self._cluster.nodes)).get(effect.resource.partition(":")[0])
-        if life is None or wanted is None or not wanted.active or not wanted.parameters.items() <= life.parameters.items():
+        if (
+            life is None
+            or wanted is None
+            or not wanted.active
+            or not wanted.parameters.items() <= life.parameters.items()
+        ):
             return
         if policy.lower() == "freeze" and not is_in_standby(configuration, node):
             raise Violation("not-frozen", f"{node} has no quorum, and stops {effect.resource} in spite of {policy}")
@@ -283,9 +301,14 @@ class Watched(Observer):
 
     def check(self, configuration: Any) -> None:
         """All has been at rest for longer than `WATCHED_NS`."""
-        monitored = {op.getparent().getparent().get("id") for op in configuration.iterfind("resources//operations/op[@name='monitor']")}
+        monitored = {
+            op.getparent().getparent().get("id")
+            for op in configuration.iterfind("resources//operations/op[@name='monitor']")
+        }
         for name, place in self._cluster.places.items():
             for resource in sorted(place.machine.services):
                 is_old = self._looked.get((name, resource), 0) < self._cluster.world.now - WATCHED_NS
                 if is_old and resource.partition(":")[0] in monitored:
-                    raise Violation("not-watched", f"{resource} runs on {name}, and no monitor has run for {WATCHED_NS // SECOND} s")
+                    raise Violation(
+                        "not-watched", f"{resource} runs on {name}, and no monitor has run for {WATCHED_NS // SECOND} s"
+                    )

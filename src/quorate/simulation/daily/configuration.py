@@ -31,7 +31,9 @@ def pairs(holder: str, tag: str, values: dict[str, str]) -> str:
 
 def operation(holder: str, name: str, interval_s: int, timeout_s: int, **more: str) -> str:
     rest = "".join(f' {key.replace("_", "-")}="{value}"' for key, value in more.items())
-    return f'<op id="{holder}-{name}-{interval_s}" name="{name}" interval="{interval_s}s" timeout="{timeout_s}s"{rest}/>'
+    return (
+        f'<op id="{holder}-{name}-{interval_s}" name="{name}" interval="{interval_s}s" timeout="{timeout_s}s"{rest}/>'
+    )
 
 
 def primitive(
@@ -53,7 +55,9 @@ def primitive(
 
 def web(names: Sequence[str], luck: random.Random) -> Piece:
     """A group: an address that needs its parameter, and what listens on it."""
-    members = primitive("vip", "Address", {"ip": "10.0.0.100"}) + primitive("httpd", luck.choice(("Service", "Reloads")), {"setting": "a"})
+    members = primitive("vip", "Address", {"ip": "10.0.0.100"}) + primitive(
+        "httpd", luck.choice(("Service", "Reloads")), {"setting": "a"}
+    )
     return Piece(id="web", xml=f'<group id="web">{members}</group>')
 
 
@@ -64,7 +68,9 @@ def database(names: Sequence[str], luck: random.Random) -> Piece:
     xml = f'<clone id="ms">{pairs("ms", "meta_attributes", meta)}{primitive("db", "Database", operations=watched)}</clone>'
     if luck.random() < 0.3:
         return Piece(id="ms", xml=xml)
-    order = '<rsc_order id="db-first" first="ms" first-action="promote" then="app" then-action="start" kind="Mandatory"/>'
+    order = (
+        '<rsc_order id="db-first" first="ms" first-action="promote" then="app" then-action="start" kind="Mandatory"/>'
+    )
     with_it = '<rsc_colocation id="app-with-db" rsc="app" with-rsc="ms" with-rsc-role="Promoted" score="INFINITY"/>'
     return Piece(id="ms", xml=xml + primitive("app", "Service"), constraints=order + with_it)
 
@@ -119,8 +125,17 @@ def plain(names: Sequence[str], luck: random.Random) -> Piece:
 
 
 PIECES: tuple[Callable[[Sequence[str], random.Random], Piece], ...] = (
-    web, database, everywhere, layers, slow, guest, strict, blocking, chain, plain,
-)  # fmt: skip
+    web,
+    database,
+    everywhere,
+    layers,
+    slow,
+    guest,
+    strict,
+    blocking,
+    chain,
+    plain,
+)
 REMOTE = "edge"  # a machine that is no member
 
 
@@ -130,7 +145,11 @@ def remote_site(luck: random.Random) -> Piece:
     agent = 'class="ocf" provider="pacemaker" type="remote"'
     connection = f'<primitive id="{REMOTE}" {agent}><operations>{operations}</operations></primitive>'
     home = f'<rsc_location id="site-home" rsc="site" node="{REMOTE}" score="{luck.choice((50, 500))}"/>'
-    return Piece(id="site", xml=connection + primitive("site", luck.choice(("Service", "Heavy")), {"setting": "a"}), constraints=home)
+    return Piece(
+        id="site",
+        xml=connection + primitive("site", luck.choice(("Service", "Heavy")), {"setting": "a"}),
+        constraints=home,
+    )
 
 
 INSIDE = "ledger"  # the database in a bundle
@@ -161,10 +180,17 @@ def in_capitals(cib: bytes) -> bytes:
 
 
 # what every cluster of ours is born with
-BIRTH = {"have-watchdog": "false", "dc-version": "quorate-0.1.0", "cluster-infrastructure": "quorate", "cluster-name": "daily"}
+BIRTH = {
+    "have-watchdog": "false",
+    "dc-version": "quorate-0.1.0",
+    "cluster-infrastructure": "quorate",
+    "cluster-name": "daily",
+}
 
 
-def document(names: Sequence[str], pieces: Sequence[Piece], options: dict[str, str], stickiness: int, remotes: Sequence[str] = ()) -> bytes:
+def document(
+    names: Sequence[str], pieces: Sequence[Piece], options: dict[str, str], stickiness: int, remotes: Sequence[str] = ()
+) -> bytes:
     """A whole CIB, without status."""
     nodes = "".join(f'<node id="{i + 1}" uname="{name}"/>' for i, name in enumerate(names))
     defaults = pairs("rsc", "meta_attributes", {"resource-stickiness": str(stickiness)})

@@ -46,7 +46,9 @@ def stop_that_fails(day: Day) -> str:
     trouble.inject(day.cluster)
     day.crm(f"node standby {owner}")
     if not _until(day, lambda: not machine.is_on or machine.boot > boot, FENCED_S):
-        day.must(f"{resource} could not be stopped on {owner}", f"the node is not fenced after {FENCED_S} s", "not-fenced")
+        day.must(
+            f"{resource} could not be stopped on {owner}", f"the node is not fenced after {FENCED_S} s", "not-fenced"
+        )
     trouble.mend(day.cluster)
     returns(day, resource, BACK_S, f"could not be stopped on {owner}, which was fenced")
     _until(day, lambda: machine.is_on and day.rests(0), 40)
@@ -88,7 +90,9 @@ def feigned_fencing(day: Day) -> str:
     nobody has what runs on a node that is cut off, until it works again."""
     resource = day.luck.choice(_alone(day, "one", "vip", "vm", "mail", "app") or [""]) if day.is_well() else ""
     hosts = pairs(LETTER, "instance_attributes", {"pcmk_host_list": " ".join(day.names), "devices": "/dev/sbd"})
-    if not resource or not day.write("resources", f'<primitive id="{LETTER}" class="stonith" type="fence_sbd">{hosts}</primitive>'):
+    if not resource or not day.write(
+        "resources", f'<primitive id="{LETTER}" class="stonith" type="fence_sbd">{hosts}</primitive>'
+    ):
         return ""
     day.rests()
     owners = day.cluster.owners(resource)
@@ -102,7 +106,9 @@ def feigned_fencing(day: Day) -> str:
         returns(day, resource, broken + BACK_S, f"was on {owners[0]}, whose power switch works again")
         heal(day)
     without_letter(day)
-    return f"{' '.join(owners)} is cut off, the power switch fails for {broken} s, and {LETTER} says that it has done it"
+    return (
+        f"{' '.join(owners)} is cut off, the power switch fails for {broken} s, and {LETTER} says that it has done it"
+    )
 
 
 def without_letter(day: Day) -> None:
@@ -113,10 +119,14 @@ def without_letter(day: Day) -> None:
 
 def dies_meanwhile(day: Day) -> str:
     """A node is lost and its power switch hangs; elsewhere a service dies that has nothing to do with it: it does not wait."""
-    if day.cluster.remotes or not day.is_well():  # it may have its place on the remote node, whose new host waits for the fencing
+    if (
+        day.cluster.remotes or not day.is_well()
+    ):  # it may have its place on the remote node, whose new host waits for the fencing
         return ""
     configuration = configuration_of(day)
-    stays = configuration is not None and configuration.xpath("rsc_defaults//nvpair[@name='resource-stickiness' and @value > 0]")
+    stays = configuration is not None and configuration.xpath(
+        "rsc_defaults//nvpair[@name='resource-stickiness' and @value > 0]"
+    )
     resource = day.luck.choice(_alone(day, "one", "vip", "httpd", "vm") or [""])
     if not stays or not resource:
         return ""
@@ -137,7 +147,9 @@ def dies_meanwhile(day: Day) -> str:
 
 def without_defence(day: Day) -> str:
     """The options of an often copied article, and then a cut: nothing runs twice, unless the operator has insisted on it."""
-    if not day.is_well() or day.crm("-F configure property " + " ".join(f"{name}={value}" for name, value in COPIED.items())):
+    if not day.is_well() or day.crm(
+        "-F configure property " + " ".join(f"{name}={value}" for name, value in COPIED.items())
+    ):
         return ""
     insists = day.luck.random() < 0.2 and day.crm(f"-F configure property {INSISTING}=accepted") == 0
     day.owners.may_be_two = insists
@@ -154,9 +166,11 @@ def without_defence(day: Day) -> str:
 def with_defence(day: Day) -> None:
     """What was copied is taken back."""
     configuration = configuration_of(day)
-    options = {} if configuration is None else {
-        pair.get("name"): pair.get("value") for pair in configuration.iterfind("crm_config//nvpair")
-    }  # fmt: skip
+    options = (
+        {}
+        if configuration is None
+        else {pair.get("name"): pair.get("value") for pair in configuration.iterfind("crm_config//nvpair")}
+    )
     if any(options.get(name) == value for name, value in COPIED.items()):
         day.crm("-F configure property stonith-enabled=true no-quorum-policy=stop")
     if options.get(INSISTING) == "accepted":
@@ -164,5 +178,6 @@ def with_defence(day: Day) -> None:
 
 
 ACTS: dict[str, Act] = {
-    run.__name__.replace("_", "-"): run for run in (stop_that_fails, device_fails, feigned_fencing, dies_meanwhile, without_defence)
+    run.__name__.replace("_", "-"): run
+    for run in (stop_that_fails, device_fails, feigned_fencing, dies_meanwhile, without_defence)
 }

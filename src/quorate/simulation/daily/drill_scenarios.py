@@ -35,12 +35,16 @@ def left_drill(day: Day) -> str:
     target = day.luck.choice([name for name in day.names if name != home])
     is_alone = day.luck.random() < 0.5  # nothing else fails
     begun = day.world.now
-    is_hard = random.Random(f"{day.seed}/drill/{begun}").random() < 1 / 3  # a stream of its own: the other days are as they were
+    is_hard = (
+        random.Random(f"{day.seed}/drill/{begun}").random() < 1 / 3
+    )  # a stream of its own: the other days are as they were
     turn = day.cluster.nodes[home].wall + day.luck.randint(*AWAY_S) + HARD_S * is_hard
     away_s = turn - day.cluster.nodes[home].wall
     if is_hard and not _marked(day, home):
         return ""
-    if not day.write("constraints", detour(resource, home, target, turn=turn, end=turn + BACK_S, mark=MARK * is_hard).decode()):
+    if not day.write(
+        "constraints", detour(resource, home, target, turn=turn, end=turn + BACK_S, mark=MARK * is_hard).decode()
+    ):
         return ""
     day.wait(0, 15_000)
     if is_hard:
@@ -52,19 +56,27 @@ def left_drill(day: Day) -> str:
     if is_alone:
         day.world.run_until(begun + (away_s - EARLY_S) * SECOND)
         if day.is_whole() and target not in day.cluster.owners(resource) and _may_run(day, resource, target):
-            day.must(f"a drill has moved {resource} to {target}", f"it is on {day.cluster.owners(resource)}", "drill-ignored")
+            day.must(
+                f"a drill has moved {resource} to {target}", f"it is on {day.cluster.owners(resource)}", "drill-ignored"
+            )
     day.world.run_until(end)
     if is_alone and day.is_well() and list(day.cluster.owners(resource)) != [home]:
         day.must(f"a drill of {resource} was left alone", f"it has not come back to {home}", "drill-left")
     day.world.run_until(max(day.world.now, begun + (away_s + BACK_S) * SECOND))
     day.crm(f"resource clear {resource}")
-    return f"{resource} is drilled from {home} to {target}{', hard' * is_hard}, and left alone" + (f"; {told}" if told else "")
+    return f"{resource} is drilled from {home} to {target}{', hard' * is_hard}, and left alone" + (
+        f"; {told}" if told else ""
+    )
 
 
 def _marked(day: Day, home: str) -> bool:
     serial, request = day.cluster.new_request("drill")
     answers: list[protocol.Answer] = []
-    day.cluster.ask(home, protocol.AttributeSet(serial=serial, request=request, name=MARK, value="1", node=home, wait=True), answers.append)
+    day.cluster.ask(
+        home,
+        protocol.AttributeSet(serial=serial, request=request, name=MARK, value="1", node=home, wait=True),
+        answers.append,
+    )
     day.world.run_until(day.world.now + SECOND)
     return bool(answers) and not getattr(answers[0], "rc", 1)
 
@@ -75,7 +87,9 @@ def _may_run(day: Day, resource: str, target: str) -> bool:
     if manager is None:
         return False
     rules = manager.state.cib.configuration.find("constraints")
-    return rules is None or not any(resource in each.attrib.values() for each in rules if each.get("id") != f"cli-prefer-{resource}")
+    return rules is None or not any(
+        resource in each.attrib.values() for each in rules if each.get("id") != f"cli-prefer-{resource}"
+    )
 
 
 ACTS: dict[str, Act] = {"left-drill": left_drill}

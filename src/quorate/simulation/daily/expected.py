@@ -49,7 +49,9 @@ def is_hopeless(agent: str) -> bool:
 
 def returns_soon(configuration: Any, resource: str) -> bool:
     """Whether it comes back by itself when it has died. Some failures wait for a person, some starts are slow, under whatever name."""
-    found = next((each for each in configuration.iterfind("resources//primitive") if each.get("id") == plain(resource)), None)
+    found = next(
+        (each for each in configuration.iterfind("resources//primitive") if each.get("id") == plain(resource)), None
+    )
     if found is None or kind_of(found.get("type")).ms.get("start", 0) > SOON_MS:
         return False
     return all(operation.get("on-fail") != "block" for operation in found.iterfind("operations/op"))
@@ -63,14 +65,18 @@ def left_alone(configuration: Any) -> bool:
 
 
 def is_in_standby(configuration: Any, node: str) -> bool:
-    values = configuration.xpath("nodes/node[@uname=$node]/instance_attributes/nvpair[@name='standby']/@value", node=node)
+    values = configuration.xpath(
+        "nodes/node[@uname=$node]/instance_attributes/nvpair[@name='standby']/@value", node=node
+    )
     return any(each.lower() in TRUE for each in values)
 
 
 def is_granted(configuration: Any, ticket: str) -> bool:
     """Whether a ticket is granted, by the status section beside the configuration."""
     states = configuration.getparent().iterfind("status/tickets/ticket_state")
-    return any(each.get("id") == ticket and each.get("granted") == "true" and each.get("standby") != "true" for each in states)
+    return any(
+        each.get("id") == ticket and each.get("granted") == "true" and each.get("standby") != "true" for each in states
+    )
 
 
 def expected(configuration: Any, nodes: int) -> dict[str, Expected]:
@@ -97,7 +103,11 @@ def expected(configuration: Any, nodes: int) -> dict[str, Expected]:
             places = min(allowed, int(most)) if most.isdecimal() else allowed
         else:
             places = min(len(nodes_of(top)) if top.tag == "bundle" else 1, allowed)
-        promotable = top.tag == "master" or meta.get("promotable", "").lower() in TRUE or top.find("*[@promoted-max]") is not None
+        promotable = (
+            top.tag == "master"
+            or meta.get("promotable", "").lower() in TRUE
+            or top.find("*[@promoted-max]") is not None
+        )
         for member in members:
             own = meta_of(member)
             if member.get("class") != "ocf" or member.get("provider") != "simulated":

@@ -60,7 +60,9 @@ def started_at_boot(day: Day) -> str:
     while not machine.is_on:
         day.wait(10, 10)
     boot, end = machine.boot, day.world.now + (JOINS_S + DOUBT_S) * SECOND
-    machine.services["one"] = RunningService(since=day.world.now, agent=healthy.agent, parameters=dict(healthy.parameters))
+    machine.services["one"] = RunningService(
+        since=day.world.now, agent=healthy.agent, parameters=dict(healthy.parameters)
+    )
     day.wait(5_000, 20_000)
     event = day.luck.choice(("nothing happens", "it fails", "its node is emptied"))
     if event == "it fails":
@@ -84,14 +86,21 @@ def unfenced_loss(day: Day) -> str:
     if "light" not in _resources(day) and day.crm("-F configure primitive light ocf:simulated:Service"):
         return ""
     told = "" if day.crm("resource meta light set requires quorum") else _lose_owner_unfenced(day)
-    day.crm("resource meta light delete requires")  # with it, the troubles of other acts may rightly give the service two owners
+    day.crm(
+        "resource meta light delete requires"
+    )  # with it, the troubles of other acts may rightly give the service two owners
     return told
 
 
 def _lose_owner_unfenced(day: Day) -> str:
     cluster = day.cluster
     owner = next(iter(cluster.owners("one")), None) if day.rests() else None
-    if owner is None or day.crm(f"-F resource move light {owner}") or not day.rests() or day.crm("resource clear light"):
+    if (
+        owner is None
+        or day.crm(f"-F resource move light {owner}")
+        or not day.rests()
+        or day.crm("resource clear light")
+    ):
         return ""
     if not day.rests() or not cluster.owners("one") == cluster.owners("light") == [owner]:
         return ""
@@ -105,4 +114,8 @@ def _lose_owner_unfenced(day: Day) -> str:
     return f"{owner} loses its power while the fence device fails"
 
 
-ACTS: dict[str, Act] = {"refused-fencing": refused_fencing, "started-at-boot": started_at_boot, "unfenced-loss": unfenced_loss}
+ACTS: dict[str, Act] = {
+    "refused-fencing": refused_fencing,
+    "started-at-boot": started_at_boot,
+    "unfenced-loss": unfenced_loss,
+}

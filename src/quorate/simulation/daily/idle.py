@@ -97,8 +97,13 @@ def check(cluster: SimulatedCluster) -> None:
             each = wanted.get(resource.partition(":")[0])
             if each is None:
                 continue
-            if dict(each.parameters) != {name: value for name, value in life.parameters.items() if name in each.parameters}:
-                raise Violation("stale-parameters", f"{resource} runs on {node.name} with {life.parameters}, not {dict(each.parameters)}")
+            if dict(each.parameters) != {
+                name: value for name, value in life.parameters.items() if name in each.parameters
+            }:
+                raise Violation(
+                    "stale-parameters",
+                    f"{resource} runs on {node.name} with {life.parameters}, not {dict(each.parameters)}",
+                )
             _check_following(cluster, node, resource, each)
 
 
@@ -121,7 +126,9 @@ def _check_pending(cluster: SimulatedCluster, dc: Manager) -> None:
     for history in dc.state.cib.status.iterfind("node_state/lrm/lrm_resources/lrm_resource"):
         resource, record = history.get("id"), history.find("lrm_rsc_op[@op-status='-1']")
         if record is not None and resource not in under_way:
-            raise Violation("pending-for-ever", f"{resource} {record.get('operation')} is shown as under way, and nothing runs")
+            raise Violation(
+                "pending-for-ever", f"{resource} {record.get('operation')} is shown as under way, and nothing runs"
+            )
 
 
 def _is_connected(cluster: SimulatedCluster, far: SimulatedRemote) -> bool:
@@ -134,10 +141,15 @@ def _check_following(cluster: SimulatedCluster, node: SimulatedNode, resource: s
     life = node.machine.services[resource]
     if not (wanted.promoted and wanted.is_notified) or life.is_promoted:
         return
-    promoted = [name for name, other in cluster.places.items() if (one := other.machine.services.get(resource)) and one.is_promoted]
+    promoted = [
+        name
+        for name, other in cluster.places.items()
+        if (one := other.machine.services.get(resource)) and one.is_promoted
+    ]
     if promoted and life.follows not in promoted:
         raise Violation(
-            "follows-nobody", f"{resource} on {node.name} follows {life.follows or 'nobody'}, and {promoted[0]} is promoted"
+            "follows-nobody",
+            f"{resource} on {node.name} follows {life.follows or 'nobody'}, and {promoted[0]} is promoted",
         )
 
 

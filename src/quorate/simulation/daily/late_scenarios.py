@@ -18,7 +18,9 @@ def late_daemon(day: Day) -> str:
     """What was never seen running there is no reason to stop what runs elsewhere."""
     if not day.is_sticky or not day.is_well():
         return ""
-    resource = day.luck.choice([each for each in ("one", "vip", "mail", "vm") if len(day.cluster.owners(each)) == 1] or [""])
+    resource = day.luck.choice(
+        [each for each in ("one", "vip", "mail", "vm") if len(day.cluster.owners(each)) == 1] or [""]
+    )
     if not resource or day.cluster.owners(resource)[0] not in day.cluster.nodes:
         return ""
     (owner,) = day.cluster.owners(resource)
@@ -52,10 +54,17 @@ def never_ready(day: Day) -> str:
     trouble.inject(day.cluster)
     day.health.excuse()
     Blackout(off_ns=tuple(day.luck.randint(3, 10) * SECOND for _ in day.names)).inject(day.cluster)
-    returns(day, resource, JOINS_S + PATIENCE_S, f"was lost with all nodes, and its agent {'hangs' if hangs else 'fails'} on {late}")
+    returns(
+        day,
+        resource,
+        JOINS_S + PATIENCE_S,
+        f"was lost with all nodes, and its agent {'hangs' if hangs else 'fails'} on {late}",
+    )
     trouble.mend(day.cluster)
     day.crm(f"resource cleanup {resource}")
-    return f"all nodes lose their power, and the agent for {resource} {'hangs' if hangs else 'fails'} on {late} for good"
+    return (
+        f"all nodes lose their power, and the agent for {resource} {'hangs' if hangs else 'fails'} on {late} for good"
+    )
 
 
 ACTS: dict[str, Act] = {"late-daemon": late_daemon, "never-ready": never_ready}

@@ -88,7 +88,9 @@ def remote_restart_and_death(day: Day) -> str:
     if far is None or not day.is_well():
         return ""
     configuration = scenarios.configuration_of(day)
-    running = [each for each in sorted(far.machine.services) if configuration is not None and returns_soon(configuration, each)]
+    running = [
+        each for each in sorted(far.machine.services) if configuration is not None and returns_soon(configuration, each)
+    ]
     if not running:
         return ""
     KillRemoteDaemon(node=far.name).inject(day.cluster)
@@ -141,7 +143,13 @@ def remote_gone(day: Day) -> str:
 def remote_decides(day: Day) -> str:
     """Two nodes lose each other. What runs on a remote node counts for the one that is connected to it, so that one goes on."""
     far = _one(day)
-    if far is None or len(day.names) != 2 or not day.is_well() or "site" not in far.machine.services or far.daemon is None:
+    if (
+        far is None
+        or len(day.names) != 2
+        or not day.is_well()
+        or "site" not in far.machine.services
+        or far.daemon is None
+    ):
         return ""
     host = far.daemon.host
     other = next(name for name in day.names if name != host)
@@ -156,7 +164,9 @@ def remote_decides(day: Day) -> str:
     if day.is_well() and far.daemon is not None and far.daemon.host == host and "site" in far.machine.services:
         scenarios.cut_off(day, host)
         end = day.world.now + RACE_S * SECOND
-        while day.world.now < end and all(machine.is_on and machine.boot == boots[name] for name, machine in ends.items()):
+        while day.world.now < end and all(
+            machine.is_on and machine.boot == boots[name] for name, machine in ends.items()
+        ):
             day.wait(100, 100)
         if not ends[host].is_on or ends[host].boot != boots[host]:
             what = f"site on {far.name} has the highest priority, and {host} is connected to it"
@@ -177,21 +187,31 @@ def remote_private(day: Day) -> str:
     serial, request = day.cluster.new_request("private")
     name = f"pingd-{serial}"
     private = protocol.AttributeSet(serial=serial, request=request, node=far.name, name=name, value="1", private=True)
-    day.cluster.nodes[far.daemon.host].learns(ev.Asked(client=serial, uid=0, user="root", request=private, remote=far.name))
+    day.cluster.nodes[far.daemon.host].learns(
+        ev.Asked(client=serial, uid=0, user="root", request=private, remote=far.name)
+    )
     day.wait(500, 2_000)
     serial, request = day.cluster.new_request("public")
     day.cluster.ask(member, protocol.AttributeSet(serial=serial, request=request, name=name, value="1000"))
     day.wait(500, 2_000)
     manager = day.cluster.nodes[member].manager
-    if manager is not None and known_attribute(manager.state.cib, member, name) != status.get_attribute(manager.state.cib, member, name):
-        day.must(f"{far.name} has set {name} as private", f"the scheduler does not see {name} of {member}", "remote-hides-attribute")
+    if manager is not None and known_attribute(manager.state.cib, member, name) != status.get_attribute(
+        manager.state.cib, member, name
+    ):
+        day.must(
+            f"{far.name} has set {name} as private",
+            f"the scheduler does not see {name} of {member}",
+            "remote-hides-attribute",
+        )
     return f"{far.name} sets {name} as private, and {member} sets it, too"
 
 
 def _must_be_connected(day: Day, far: SimulatedRemote, what: str) -> None:
     """Soon, and without a word of the administrator."""
     end = day.world.now + BACK_S * SECOND
-    while not any(node.manager is not None and host_of(node.manager.state.cib, far.name) for node in day.cluster.nodes.values()):
+    while not any(
+        node.manager is not None and host_of(node.manager.state.cib, far.name) for node in day.cluster.nodes.values()
+    ):
         if day.world.now >= end:
             day.must(what, f"it is not connected after {BACK_S} s", "remote-stays-away")
         day.wait(500, 500)

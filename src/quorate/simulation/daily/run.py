@@ -82,7 +82,12 @@ class Day:
     """`run()` plays the seed. What acts need: `crm`, `pick`, `later`, `excuse`, `disturbs`."""
 
     def __init__(
-        self, seed: int, shell: Shell, kinds: tuple[str, ...] = (), pieces: tuple[str, ...] = (), given: bytes | None = None
+        self,
+        seed: int,
+        shell: Shell,
+        kinds: tuple[str, ...] = (),
+        pieces: tuple[str, ...] = (),
+        given: bytes | None = None,
     ) -> None:
         """`kinds` of acts; `pieces` that the configuration has in any case; `given`: a CIB in place of the drawn one."""
         self.seed = seed
@@ -92,11 +97,15 @@ class Day:
         names = [f"n{i + 1}" for i in range(size)]
         settings = [
             ManagerConfiguration(
-                cluster="daily", node=name, nodes=tuple((each, i + 1, 1) for i, each in enumerate(names)),
-                two_node=size == 2, wait_for_all=size == 2, settings_digest="daily",
+                cluster="daily",
+                node=name,
+                nodes=tuple((each, i + 1, 1) for i, each in enumerate(names)),
+                two_node=size == 2,
+                wait_for_all=size == 2,
+                settings_digest="daily",
             )
             for name in names
-        ]  # fmt: skip
+        ]
         # a stream of its own: the other days are as they were
         is_wanted = "remote" in pieces or any(kind.startswith("remote-") for kind in kinds)
         has_remote = given is None and (is_wanted or not kinds and random.Random(f"{seed}/remote").random() < 0.2)
@@ -104,17 +113,30 @@ class Day:
         cib = given or configuration.draw(names, self.luck, pieces, has_remote)
         if "capitals" in pieces or given is None and not kinds and random.Random(f"{seed}/letters").random() < 0.3:
             cib = configuration.in_capitals(cib)
-        self.is_sticky = b'name="resource-stickiness" value="0"' not in cib  # else services may move whenever nodes come and go
+        self.is_sticky = (
+            b'name="resource-stickiness" value="0"' not in cib
+        )  # else services may move whenever nodes come and go
         self.cluster = SimulatedCluster(self.world, settings, cib)
         if has_remote:
             self.cluster.add_remote(configuration.REMOTE)
         add_containers(self.cluster, parse_fragment(cib))
-        self.owners, self.health, self.calm, self.watched = Owners(self.cluster), Health(self.cluster), Calm(), Watched(self.cluster)
+        self.owners, self.health, self.calm, self.watched = (
+            Owners(self.cluster),
+            Health(self.cluster),
+            Calm(),
+            Watched(self.cluster),
+        )
         cluster = self.cluster
         self.cluster.observers += [
-            self.owners, Order(cluster), self.health, self.calm, Restless(cluster, self.owners), Races(cluster), Frozen(cluster),
+            self.owners,
+            Order(cluster),
+            self.health,
+            self.calm,
+            Restless(cluster, self.owners),
+            Races(cluster),
+            Frozen(cluster),
             self.watched,
-        ]  # fmt: skip
+        ]
         Standstill(cluster).watch()
         Untold(cluster, self._explained).watch()
         self.cluster.agents.times = _busy_machine(random.Random(f"{seed}/monitors"))
@@ -122,8 +144,6 @@ class Day:
         self._kinds = kinds
         self._lasting: list[Fault] = []  # faults of the table that have not ended yet
         self.outcome = DayOutcome(seed=seed, nodes=size)
-
-    # ---- for acts -----------------------------------------------------------------------------------------------
 
     @property
     def names(self) -> list[str]:
@@ -134,7 +154,9 @@ class Day:
         fitting = [
             name
             for name, node in self.cluster.nodes.items()
-            if node.machine.is_on and not node.departed and (not joined or node.manager is not None and node.manager.situation.synced)
+            if node.machine.is_on
+            and not node.departed
+            and (not joined or node.manager is not None and node.manager.situation.synced)
         ]
         return self.luck.choice(fitting) if fitting else None
 
@@ -151,7 +173,9 @@ class Day:
 
     def _explained(self, resource: str) -> str:
         dc = idle.dc_of(self.cluster)
-        code, said = self._shell(self.cluster, dc.configuration.node, resource, "explain") if dc is not None else (1, "")
+        code, said = (
+            self._shell(self.cluster, dc.configuration.node, resource, "explain") if dc is not None else (1, "")
+        )
         return said if code == 0 else ""
 
     def write(self, section: str, inner: str) -> bool:
@@ -162,7 +186,9 @@ class Day:
         serial, request = self.cluster.new_request("written")
         answers: list[protocol.Answer] = []
         xml = f"<{section}>{inner}</{section}>".encode()
-        change = protocol.CibChange(serial=serial, request=request, kind="modify", section=section, xml=xml, allow_create=True)
+        change = protocol.CibChange(
+            serial=serial, request=request, kind="modify", section=section, xml=xml, allow_create=True
+        )
         self.world.note("program", f"on {node}: {inner}")
         self.cluster.ask(node, change, answers.append)
         end = self.world.now + ANSWER_NS
@@ -210,9 +236,16 @@ class Day:
 
     def is_whole(self) -> bool:
         """Nobody is away or has just been in trouble, and everything runs."""
-        everybody = not self._lasting and all(node.machine.is_on and not node.departed for node in self.cluster.nodes.values())
+        everybody = not self._lasting and all(
+            node.machine.is_on and not node.departed for node in self.cluster.nodes.values()
+        )
         everybody = everybody and all(far.machine.is_on and far.is_plugged for far in self.cluster.remotes.values())
-        return everybody and self.health.is_settled and not self.cluster.network.has_cuts() and not idle.missing(self.cluster)
+        return (
+            everybody
+            and self.health.is_settled
+            and not self.cluster.network.has_cuts()
+            and not idle.missing(self.cluster)
+        )
 
     def is_well(self) -> bool:
         """Waits for the cluster to be idle, and says whether it is whole and may manage its services."""
@@ -224,8 +257,6 @@ class Day:
     def must(self, after: str, seen: str, code: str) -> None:
         """Something that a command promised is not so."""
         raise Violation(code, f"{after}, and {seen}")
-
-    # ---- phases -------------------------------------------------------------------------------------------------
 
     def run(self, book: Playbook) -> DayOutcome:
         try:
@@ -256,7 +287,9 @@ class Day:
         drawn = (each for each in book.acts if each not in book.named and each not in book.faults)
         kinds = self._kinds or tuple(each for each in drawn if self.cluster.remotes or each not in book.remote)
         chosen = self.luck.sample(kinds, min(len(kinds), 8))
-        if not self._kinds and random.Random(f"{self.seed}/faults").random() < WITH_FAULTS:  # its own stream: other days keep their runs
+        if (
+            not self._kinds and random.Random(f"{self.seed}/faults").random() < WITH_FAULTS
+        ):  # its own stream: other days keep their runs
             chosen += 2 * list(book.faults)
         for _ in range(self.luck.randint(3, 5)):
             is_calm = self.luck.random() < 0.6 and self.rests()

@@ -29,9 +29,6 @@ def harmless(run: Act) -> Act:
     return act(run)
 
 
-# ---- looking --------------------------------------------------------------------------------------------------------
-
-
 def configuration_of(day: Day) -> Any:
     """The configuration section as some node has it, or None while nobody has joined."""
     node = day.pick(joined=True)
@@ -44,10 +41,16 @@ def _resources(day: Day, *tags: str) -> list[str]:
     configuration = configuration_of(day)
     if configuration is None:
         return []
-    top = [each for each in configuration.find("resources") if each.get("class") != "stonith" and each.get("id") not in day.cluster.remotes]
+    top = [
+        each
+        for each in configuration.find("resources")
+        if each.get("class") != "stonith" and each.get("id") not in day.cluster.remotes
+    ]
     found = [each.get("id") for each in top if not tags or each.tag in tags]
     if "member" in tags:
-        found += [member.get("id") for each in top for group in each.iter("group") for member in group.iterfind("primitive")]
+        found += [
+            member.get("id") for each in top for group in each.iter("group") for member in group.iterfind("primitive")
+        ]
     return found
 
 
@@ -58,9 +61,6 @@ def _one(day: Day, *tags: str) -> str | None:
 
 WRITES_NS = 60 * SECOND  # longer than it takes to stop anything
 LEAVES_S = 90  # a start that takes most of a minute is awaited by who leaves
-
-
-# ---- maintenance and upgrades ---------------------------------------------------------------------------------------
 
 
 def _ask_to_stop(day: Day, name: str) -> None:
@@ -156,9 +156,6 @@ def leave(day: Day) -> str:
     return f"{name} is asked to leave"
 
 
-# ---- commands -------------------------------------------------------------------------------------------------------
-
-
 @act
 def stop_and_start(day: Day) -> str:
     """A group, a member of it, a clone: stopped, and started a moment later."""
@@ -175,7 +172,12 @@ def stop_and_start(day: Day) -> str:
 def stop_while_looked_at(day: Day) -> str:
     """A service is stopped again while its first monitor runs."""
     resource = _one(day, "primitive")
-    if resource is None or day.crm(f"resource stop {resource}") or not day.rests() or day.crm(f"resource start {resource}"):
+    if (
+        resource is None
+        or day.crm(f"resource stop {resource}")
+        or not day.rests()
+        or day.crm(f"resource start {resource}")
+    ):
         return ""
 
     def is_looked_at() -> bool:
@@ -200,7 +202,10 @@ def stop_whole(day: Day) -> str:
     configuration = configuration_of(day)
     if resource is None or configuration is None or not day.is_well():
         return ""
-    members = {each.get("id") for each in configuration.xpath("resources//*[@id=$id]/descendant-or-self::primitive", id=resource)}
+    members = {
+        each.get("id")
+        for each in configuration.xpath("resources//*[@id=$id]/descendant-or-self::primitive", id=resource)
+    }
     if day.crm(f"resource stop {resource}") == 0 and day.rests():
         _must_stand_still(day, resource, members)
     day.crm(f"resource start {resource}")
@@ -222,7 +227,9 @@ def write_the_same(day: Day) -> str:
     def write() -> None:
         if node.manager is not None and day.world.now < until:
             serial, key = day.cluster.new_request("same")
-            change = protocol.CibChange(serial=serial, request=key, kind="modify", section="nodes", xml=xml.encode(), allow_create=True)
+            change = protocol.CibChange(
+                serial=serial, request=key, kind="modify", section="nodes", xml=xml.encode(), allow_create=True
+            )
             day.cluster.ask(name, change)
             day.world.after(300 * MILLISECOND, write)
 
@@ -236,7 +243,9 @@ def write_the_same(day: Day) -> str:
 
 def _members(day: Day, resource: str) -> list[str]:
     configuration = configuration_of(day)
-    found = configuration.xpath("resources//*[@id=$id]//primitive/@id", id=resource) if configuration is not None else []
+    found = (
+        configuration.xpath("resources//*[@id=$id]//primitive/@id", id=resource) if configuration is not None else []
+    )
     return [str(each) for each in found]
 
 
@@ -304,11 +313,15 @@ def cleanup(day: Day) -> str:
 def set_parameter(day: Day) -> str:
     """Some agents can reload, by the old way or the new one; others are restarted."""
     configuration = configuration_of(day)
-    fitting = [] if configuration is None else [
-        (member.get("id"), pair.get("name"))
-        for member in configuration.iterfind("resources//primitive[@class='ocf']")
-        for pair in member.iterfind("instance_attributes/nvpair")
-    ]  # fmt: skip
+    fitting = (
+        []
+        if configuration is None
+        else [
+            (member.get("id"), pair.get("name"))
+            for member in configuration.iterfind("resources//primitive[@class='ocf']")
+            for pair in member.iterfind("instance_attributes/nvpair")
+        ]
+    )
     if not fitting:
         return ""
     resource, name = day.luck.choice(fitting)
@@ -404,12 +417,11 @@ def add_remote(day: Day) -> str:
 
 @harmless
 def misspell(day: Day) -> str:
-    option = day.luck.choice(("stonith-enabled=ture", "no-quorum-policy=Freeze", "stonith-enabled=Yes", "startup-fencing=flase"))
+    option = day.luck.choice(
+        ("stonith-enabled=ture", "no-quorum-policy=Freeze", "stonith-enabled=Yes", "startup-fencing=flase")
+    )
     day.crm(f"-F configure property {option}")
     return option
-
-
-# ---- troubles -------------------------------------------------------------------------------------------------------
 
 
 @harmless
@@ -481,7 +493,9 @@ def service_dies(day: Day) -> str:
 def returns(day: Day, resource: str, seconds: int, what: str) -> None:
     """Checks that a resource runs again within some seconds. Nothing else is done meanwhile."""
     end = day.world.now + seconds * SECOND
-    while not any(life.is_whole for node in day.cluster.places.values() if (life := node.machine.services.get(resource))):
+    while not any(
+        life.is_whole for node in day.cluster.places.values() if (life := node.machine.services.get(resource))
+    ):
         if day.world.now >= end:
             day.must(f"{resource} {what}", f"it is not back after {seconds} s", "late-return")
         day.world.run_until(day.world.now + 500 * MILLISECOND)
@@ -550,7 +564,9 @@ def blocked_until_cleanup(day: Day) -> str:
 def turmoil_while_promoting(day: Day) -> str:
     """The promoted one is lost. While the next one is being promoted, or a moment later, somebody joins, or the DC dies."""
     nodes = day.cluster.nodes
-    promoted = [(name, each) for name, node in nodes.items() for each, life in node.machine.services.items() if life.is_promoted]
+    promoted = [
+        (name, each) for name, node in nodes.items() for each, life in node.machine.services.items() if life.is_promoted
+    ]
     if not promoted:
         return ""
     name, resource = promoted[0]
@@ -559,7 +575,9 @@ def turmoil_while_promoting(day: Day) -> str:
 
     def promotes() -> bool:
         return any(
-            running.operation == "promote" for node in day.cluster.nodes.values() for running in node.machine.agents.values()
+            running.operation == "promote"
+            for node in day.cluster.nodes.values()
+            for running in node.machine.agents.values()
         )
 
     while day.world.now < end and not promotes():
@@ -576,9 +594,6 @@ def turmoil_while_promoting(day: Day) -> str:
         return f"{name}, where {resource} was promoted, loses power, and then the DC {node.name}"
     KillManager(node=node.name).inject(day.cluster)
     return f"{name}, where {resource} was promoted, loses power, and the manager of the DC {node.name} is killed"
-
-
-# ---- the end --------------------------------------------------------------------------------------------------------
 
 
 def put_right(day: Day) -> None:

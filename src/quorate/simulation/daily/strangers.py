@@ -51,7 +51,12 @@ def upgrade_with_ticket(day: Day) -> str:
     for node in day.luck.sample(nodes, len(nodes)):
         node.start_software()
         day.wait(0, 3_000)
-    if day.rests() and day.crm("-F configure property maintenance-mode=false") == 0 and day.rests() and not day.cluster.owners("branch"):
+    if (
+        day.rests()
+        and day.crm("-F configure property maintenance-mode=false") == 0
+        and day.rests()
+        and not day.cluster.owners("branch")
+    ):
         day.must(f"all nodes were upgraded while {TICKET} was granted", "branch was stopped", "stopped-in-vain")
     return f"all nodes are upgraded together while {TICKET} is granted"
 
@@ -72,7 +77,13 @@ def _order(day: Day, is_grant: bool) -> bool:
     for owner in day.cluster.owners("branch"):
         day.health.excuse(owner)  # by loss-policy=fence it is fenced for the loss
     for _ in range(BOOTH_TRIES):
-        if day.crm(f"-t {TICKET} {word} --force -S owner -v{int(is_grant)} -S expires -v{expires} -S term -v1", "crm_ticket") == 0:
+        if (
+            day.crm(
+                f"-t {TICKET} {word} --force -S owner -v{int(is_grant)} -S expires -v{expires} -S term -v1",
+                "crm_ticket",
+            )
+            == 0
+        ):
             return True
         day.wait(1_000, 3_000)
     return False
@@ -119,15 +130,18 @@ def _must_plan_nothing(day: Day) -> None:
     day.wait(QUIET_MS, QUIET_MS)
     made = sum(node.plans for node in day.cluster.nodes.values()) - before
     if made > PLANS_MAX:
-        day.must("an agent writes the same attribute again and again", f"{made} plans were made for it", "planned-in-vain")
-
-
-# ---- names and dates as others spell them -------------------------------------------------------------------------------
+        day.must(
+            "an agent writes the same attribute again and again", f"{made} plans were made for it", "planned-in-vain"
+        )
 
 
 def _alone(day: Day) -> list[str]:
     """Top resources that one node has, and that another one could take."""
-    return [each for each in ("one", "vm", "mail", "store", "shop") if each in _resources(day) and len(day.cluster.owners(each)) == 1]
+    return [
+        each
+        for each in ("one", "vm", "mail", "store", "shop")
+        if each in _resources(day) and len(day.cluster.owners(each)) == 1
+    ]
 
 
 def ban_in_capitals(day: Day) -> str:
@@ -169,6 +183,8 @@ def lift_ban(day: Day) -> None:
         day.crm(f"-F configure delete {BAN}")
 
 
-STRANGERS: dict[str, Act] = {run.__name__.replace("_", "-"): run for run in (booth, writing_agent, ban_in_capitals, unreadable_ban)}
+STRANGERS: dict[str, Act] = {
+    run.__name__.replace("_", "-"): run for run in (booth, writing_agent, ban_in_capitals, unreadable_ban)
+}
 HARMLESS = {"unreadable-ban"}
 NAMED: dict[str, Act] = {"upgrade-with-ticket": upgrade_with_ticket}

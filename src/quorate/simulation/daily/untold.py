@@ -52,10 +52,16 @@ class Untold:
         if dc is None:
             self._down.clear()
             return []
-        active = {resource.partition(":")[0] for place in cluster.places.values() for resource in place.machine.services}
-        wanted = {name for name, each in expected(dc.state.cib.configuration, len(cluster.places)).items() if each.least}
+        active = {
+            resource.partition(":")[0] for place in cluster.places.values() for resource in place.machine.services
+        }
+        wanted = {
+            name for name, each in expected(dc.state.cib.configuration, len(cluster.places)).items() if each.least
+        }
         self._down = {name: self._down.get(name, now) for name in sorted(wanted - active)}
-        is_shown = any(not request.interval_ms for request in dc.state.pending.values())  # as starting, stopping, or being looked for
+        is_shown = any(
+            not request.interval_ms for request in dc.state.pending.values()
+        )  # as starting, stopping, or being looked for
         is_planning = not dc.controller.is_idle and now - self._planned_at < PLANNED_NS
         self._planned_at = self._planned_at if is_planning else now
         return [] if is_shown or is_planning else [name for name, since in self._down.items() if now - since > LONG_NS]

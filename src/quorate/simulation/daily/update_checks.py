@@ -45,8 +45,6 @@ class Patching(Doings, Observer):
         self.is_doubted = False  # no further node may be touched
         self._done: Counter[tuple[str, str, Task]] = Counter()
 
-    # ---- what tasks come to -----------------------------------------------------------------------------------------
-
     def takes_ns(self, node: str, task: Task) -> int:
         if task is Task.INSTALL and self.slow_ns:
             return self.slow_ns
@@ -77,11 +75,11 @@ class Patching(Doings, Observer):
         if not answers or not isinstance(status := answers[0], protocol.StatusReply) or status.cib is None:
             return "the cluster does not answer"
         cib = Cib.parse(status.cib)
-        if len(self._cluster.nodes) == 2:  # a day has no quorate.toml that would say `two_node`: only the services are asked for
+        if (
+            len(self._cluster.nodes) == 2
+        ):  # a day has no quorate.toml that would say `two_node`: only the services are asked for
             status = protocol.StatusReply(serial=0)
         return in_words(against_leaving(cib, status, None, node, self._cluster.places[node].wall, ()))
-
-    # ---- what must hold ---------------------------------------------------------------------------------------------
 
     def task_begins(self, node: str, task: Task, job: UpdateJob) -> None:
         machine = self._cluster.places[node].machine
@@ -93,7 +91,10 @@ class Patching(Doings, Observer):
             self._leaves(node, job)
         if task is Task.INSTALL:
             if machine.services or not self._cluster.places[node].departed:
-                raise Violation("installs-as-member", f"{node} installs, and has not left the cluster or runs {sorted(machine.services)}")
+                raise Violation(
+                    "installs-as-member",
+                    f"{node} installs, and has not left the cluster or runs {sorted(machine.services)}",
+                )
             self.patched += [node] if node not in self.patched else []
             self.unchecked.add(node)
         if task is Task.REBOOT and not job.key:
@@ -108,7 +109,11 @@ class Patching(Doings, Observer):
             raise Violation("not-empty", f"{node} leaves for its update, and runs {' '.join(lives)}")
         holders = [each for each in self._cluster.nodes.values() if _has_order(each.machine.disk, job.key)]
         present = [each for each in self._cluster.nodes.values() if each.machine.is_on and not each.departed]
-        if len(present) == len(self._cluster.nodes) and 2 * len(holders) <= len(present) and not self._cluster.network.has_cuts():
+        if (
+            len(present) == len(self._cluster.nodes)
+            and 2 * len(holders) <= len(present)
+            and not self._cluster.network.has_cuts()
+        ):
             raise Violation("uncommitted", f"{node} acts on an order that only {len(holders)} disks have")
 
     def _is_service(self, resource: str) -> bool:

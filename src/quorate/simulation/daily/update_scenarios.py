@@ -38,7 +38,9 @@ class Update:
     def __init__(self, day: Day, patching: Patching) -> None:
         self.day, self.patching = day, patching
         self.id = day.cluster.new_request("run")[1]
-        self.updaters = {name: SimulatedUpdater(day.cluster, place, patching) for name, place in day.cluster.places.items()}
+        self.updaters = {
+            name: SimulatedUpdater(day.cluster, place, patching) for name, place in day.cluster.places.items()
+        }
 
     def run(self) -> UpdateRun | None:
         updates = updates_of(self.day.cluster)
@@ -48,23 +50,33 @@ class Update:
     def until(self, is_so: Callable[[UpdateRun], bool]) -> UpdateRun:
         """Or until the run is over, or waits for a person. It always comes to one of these."""
         day, end = self.day, self.day.world.now + RUN_NS
-        while (run := self.run()) is None or not (is_so(run) or run.step in (*AT_REST, UpdateStep.DONE, UpdateStep.ABANDONED)):
+        while (run := self.run()) is None or not (
+            is_so(run) or run.step in (*AT_REST, UpdateStep.DONE, UpdateStep.ABANDONED)
+        ):
             if day.world.now > end:
-                day.must("an update was begun", f"it stands at {run.step.value if run else 'nothing'} for ever", "update-hangs")
+                day.must(
+                    "an update was begun",
+                    f"it stands at {run.step.value if run else 'nothing'} for ever",
+                    "update-hangs",
+                )
             day.world.run_until(day.world.now + LOOK_NS)
         return run
 
     def end(self) -> UpdateRun:
         return self.until(lambda run: False)
 
-    def wish(self, verb: Literal["plan", "begin", "resume", "abandon"], turns: tuple[Turn, ...] = (), *, twice: bool = False) -> int:
+    def wish(
+        self, verb: Literal["plan", "begin", "resume", "abandon"], turns: tuple[Turn, ...] = (), *, twice: bool = False
+    ) -> int:
         """How many administrators were told yes. `twice`: another one types the same on another node, in the same moment."""
         day, answers = self.day, list[protocol.Answer]()
         nodes = [name for name in day.names if day.has_joined(name)][: 1 + twice]
         for node in nodes:
             serial, key = day.cluster.new_request("update")
             options = Options(timeout_s=TIMEOUT_S, watch_s=WATCH_S, check=("check",))
-            asked = protocol.UpdateChange(serial=serial, request=key, verb=verb, run=self.id, turns=turns, options=options)
+            asked = protocol.UpdateChange(
+                serial=serial, request=key, verb=verb, run=self.id, turns=turns, options=options
+            )
             day.cluster.ask(node, asked, answers.append)
         end = day.world.now + ANSWER_NS
         while len(answers) < len(nodes) and day.world.now < end:
@@ -91,7 +103,10 @@ class Update:
         patching.fails, patching.breaks, patching.slow_ns = set(), "", 0
         scenarios.heal(day)
         end = day.world.now + RUN_NS
-        while any(each.task is not None for each in self.updaters.values() if each.updater is not None) and day.world.now < end:
+        while (
+            any(each.task is not None for each in self.updaters.values() if each.updater is not None)
+            and day.world.now < end
+        ):
             day.wait(1_000, 1_000)
             for place in day.cluster.places.values():
                 place.boot()
@@ -144,7 +159,12 @@ def _updating(day: Day) -> Iterator[Update]:
     day.cluster.observers.remove(patching)
     for updater in update.updaters.values():
         updater.end()
-    if resting and day.rests(120 * SECOND) and day.cluster.nodes[resting].machine.services.keys() - {"power"} and day.has_joined(resting):
+    if (
+        resting
+        and day.rests(120 * SECOND)
+        and day.cluster.nodes[resting].machine.services.keys() - {"power"}
+        and day.has_joined(resting)
+    ):
         day.must(f"{resting} was in standby before an update", "it runs services after it", "standby-lost")
     if resting:
         day.crm(f"node online {resting}")
@@ -166,7 +186,9 @@ def update(day: Day) -> str:
         if not each.begin(tuple(_alone(day)[:1])):
             return ""
         run = each.end()
-        if run.step is not UpdateStep.DONE and (len(each.patching.patched) > sum(turn.is_done for turn in run.turns) or run.emptied):
+        if run.step is not UpdateStep.DONE and (
+            len(each.patching.patched) > sum(turn.is_done for turn in run.turns) or run.emptied
+        ):
             day.must("an update met no trouble", f"it stopped: {in_words(cause_of(run))}", "update-stops")
         _must_be_complete(each, run)
         for node in day.cluster.nodes.values():
@@ -181,7 +203,9 @@ def bad_update(day: Day) -> str:
     with _updating(day) as each:
         patching = each.patching
         service = day.luck.choice(_alone(day) or [""])
-        what = day.luck.choice(("install", "confirm", "check", "verify", "slow", *(("service",) * 3 if service else ())))
+        what = day.luck.choice(
+            ("install", "confirm", "check", "verify", "slow", *(("service",) * 3 if service else ()))
+        )
         if what == "service":
             patching.breaks = service
         elif what == "slow":
@@ -198,7 +222,11 @@ def bad_update(day: Day) -> str:
         run = each.end()
         day.wait(20_000, 90_000)
         if patching.is_doubted and (run.step is not UpdateStep.STOPPED or len(patching.patched) > 1):
-            day.must(f"the {what} of {first} went wrong", f"the run is {run.step.value} with {patching.patched}", "bad-spreads")
+            day.must(
+                f"the {what} of {first} went wrong",
+                f"the run is {run.step.value} with {patching.patched}",
+                "bad-spreads",
+            )
         _must_be_complete(each, each.see_through())
     return f"the nodes are updated, and the {what} goes wrong"
 
@@ -261,10 +289,16 @@ def _replace_configuration(day: Day) -> None:
     node = day.pick(joined=True)
     answers: list[protocol.Answer] = []
     if node is not None:
-        day.cluster.ask(node, protocol.CibQuery(serial=day.cluster.new_request("backup")[0], section="configuration"), answers.append)
+        day.cluster.ask(
+            node,
+            protocol.CibQuery(serial=day.cluster.new_request("backup")[0], section="configuration"),
+            answers.append,
+        )
     if node is not None and answers and isinstance(xml := getattr(answers[0], "data", None), bytes):
         serial, key = day.cluster.new_request("restore")
-        day.cluster.ask(node, protocol.CibChange(serial=serial, request=key, kind="replace", section="configuration", xml=xml))
+        day.cluster.ask(
+            node, protocol.CibChange(serial=serial, request=key, kind="replace", section="configuration", xml=xml)
+        )
 
 
 def reboots_at_once(day: Day) -> str:
@@ -278,7 +312,11 @@ def reboots_at_once(day: Day) -> str:
             if (updater := each.updaters[name].updater) is not None:
                 updater.wants_reboot = True
         end = day.world.now + RUN_NS
-        while left := [name for name, boot in boots.items() if day.cluster.places[name].machine.boot == boot or not day.has_joined(name)]:
+        while left := [
+            name
+            for name, boot in boots.items()
+            if day.cluster.places[name].machine.boot == boot or not day.has_joined(name)
+        ]:
             if day.world.now > end:
                 day.must("all nodes wanted to reboot", f"{' '.join(left)} never did", "reboot-hangs")
             day.wait(500, 500)
@@ -288,6 +326,9 @@ def reboots_at_once(day: Day) -> str:
 
 
 ACTS: dict[str, Act] = {
-    "update": update, "bad-update": bad_update, "update-leader-dies": update_leader_dies, "update-among-troubles": update_among_troubles,
+    "update": update,
+    "bad-update": bad_update,
+    "update-leader-dies": update_leader_dies,
+    "update-among-troubles": update_among_troubles,
     "reboots-at-once": reboots_at_once,
-}  # fmt: skip
+}

@@ -104,8 +104,6 @@ class SimulatedCorosync:
         self._nodes[node.id] = node
         self._daemons[node.id] = _Daemon(node.id)
 
-    # ---- a node's life ------------------------------------------------------------------------------------------
-
     def started(self, node: int) -> None:
         self._daemons[node].forget()
         self._departed = tuple(other for other in self._departed if other != node)
@@ -115,8 +113,6 @@ class SimulatedCorosync:
         self._daemons[node].forget()
         if orderly:
             self._departed += (node,)
-
-    # ---- a client's life ----------------------------------------------------------------------------------------
 
     def attached(self, node: int) -> None:
         """An engine has come to a Corosync that runs: quorum tells it of the present ring."""
@@ -129,8 +125,6 @@ class SimulatedCorosync:
         daemon = self._daemons[node]
         if daemon.ring is not None and daemon.client:
             self.leave(node)
-
-    # ---- what a client asks for ---------------------------------------------------------------------------------
 
     def join(self, node: int, client: int) -> None:
         daemon = self._daemons[node]
@@ -170,8 +164,6 @@ class SimulatedCorosync:
         for member in ring.members:
             delay = self._random.randint(50_000, MILLISECOND)
             self.world.after(delay, lambda d=self._daemons[member]: self._pump(d, ring, upto))  # type: ignore[misc]
-
-    # ---- delivery -----------------------------------------------------------------------------------------------
 
     def _runs(self, node: int) -> bool:
         return self._nodes[node].corosync_runs
@@ -222,8 +214,6 @@ class SimulatedCorosync:
     def _tell(self, daemon: _Daemon, event: interface.Event) -> None:
         if daemon.client and daemon.client_is_in:
             self._nodes[daemon.node].heard(event, daemon.client)
-
-    # ---- rings --------------------------------------------------------------------------------------------------
 
     def _scan(self) -> None:
         """Who hears whom now; what has been so for long enough becomes a ring."""

@@ -47,7 +47,13 @@ class CorosyncEngines(SimulatedCorosync):
 class CorosyncSimulatedNode(SimulatedNode):
     """A node with a third process, "corosync", which can be stopped and killed like the others."""
 
-    def __init__(self, machine: SimulatedMachine, around: Surroundings, manager: ManagerConfiguration, corosync: SimulatedCorosync) -> None:
+    def __init__(
+        self,
+        machine: SimulatedMachine,
+        around: Surroundings,
+        manager: ManagerConfiguration,
+        corosync: SimulatedCorosync,
+    ) -> None:
         super().__init__(machine, around, manager)
         self.group: CorosyncGroup | None = None
         self.corosync_process = SimulatedProcess()
@@ -63,8 +69,6 @@ class CorosyncSimulatedNode(SimulatedNode):
     @property
     def processes(self) -> dict[str, SimulatedProcess]:
         return {"corosync": self.corosync_process, **super().processes}
-
-    # ---- as Corosync sees this node ---------------------------------------------------------------------------------
 
     @property
     def corosync_runs(self) -> bool:
@@ -88,8 +92,6 @@ class CorosyncSimulatedNode(SimulatedNode):
 
     def heard_quorum(self, event: interface.Event) -> None:
         self._guarded(self.engine_process, lambda: self._tell_group(event))
-
-    # ---- power and processes ----------------------------------------------------------------------------------------
 
     def _start_software(self) -> None:
         super()._start_software()
@@ -166,8 +168,6 @@ class CorosyncSimulatedNode(SimulatedNode):
             process.run += 1
             process.alive = True
             self._corosync.started(self.id)
-
-    # ---- the engine's driver ----------------------------------------------------------------------------------------
 
     def _start_engine(self) -> None:
         self._incarnations += 1

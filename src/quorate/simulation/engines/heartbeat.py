@@ -71,7 +71,8 @@ class HeartbeatEngines:
             node=NodeId(machine.id),
             nodes=tuple(NodeConfiguration(id=NodeId(number), name=name) for name, number, _ in settings.nodes),
             links=tuple(
-                LinkConfiguration(name=link, number=i, kind=LinkKind.UDP, peers=peers) for i, link in enumerate(self._network.links)
+                LinkConfiguration(name=link, number=i, kind=LinkKind.UDP, peers=peers)
+                for i, link in enumerate(self._network.links)
             ),
         )
         node = HeartbeatNode(machine, around, settings, self, configuration)

@@ -90,8 +90,6 @@ class Views:
     def add(self, host: Host) -> None:
         self._seats[host.id] = _Seat(host)
 
-    # ---- engines ------------------------------------------------------------------------------------------------
-
     def started(self, node: int, agreed: Agreed | None = None) -> None:
         """Takes note that an engine has started. `agreed` are the settings that it finds on its disk."""
         seat = self._seats[node]
@@ -129,8 +127,6 @@ class Views:
         self._resume()
         self._look_after(self._between(RETURN_NS))
         self._look_after(self.token_ns + MILLISECOND)
-
-    # ---- managers -----------------------------------------------------------------------------------------------
 
     def asked(self, node: int, request: group.EngineRequest) -> None:
         seat = self._seats[node]
@@ -182,16 +178,20 @@ class Views:
         is_member = seat.manager != 0 and seat.managers.get(node) == seat.manager
         if is_member:
             seat.renewers = set(ring.nodes)
-        answering = (peer for peer in ring.nodes if peer != node and peer in seat.renewers and self._seats[peer].ring is ring)
+        answering = (
+            peer for peer in ring.nodes if peer != node and peer in seat.renewers and self._seats[peer].ring is ring
+        )
         peers = tuple((peer, now) for peer in answering if self._hears(node, peer) and self._hears(peer, node))
-        return Renewals(view=ViewId(ring.id.counter, ring.id.coordinator, seat.minor), peers=peers, manager_at=now if is_member else 0)
+        return Renewals(
+            view=ViewId(ring.id.counter, ring.id.coordinator, seat.minor),
+            peers=peers,
+            manager_at=now if is_member else 0,
+        )
 
     def heard(self, node: int) -> tuple[int, bool]:
         """How much of its view's order this node has heard, and whether there is more for it, or from it."""
         seat = self._seats[node]
         return seat.position, bool(seat.queue) or (seat.ring is not None and seat.position < len(seat.ring.entries))
-
-    # ---- the order ----------------------------------------------------------------------------------------------
 
     def _between(self, span: tuple[int, int]) -> int:
         return self._luck.randint(*span)
@@ -236,7 +236,9 @@ class Views:
             if managers.get(entry.sender) == entry.run and managers.get(me) == seat.manager != 0:
                 token = entry.token if entry.sender == me else None
                 view = ViewId(ring.id.counter, ring.id.coordinator, seat.minor)
-                seat.host.hears(group.Delivered(view=view, sender=NodeId(entry.sender), payload=entry.payload, token=token))
+                seat.host.hears(
+                    group.Delivered(view=view, sender=NodeId(entry.sender), payload=entry.payload, token=token)
+                )
             return
         before = dict(managers)
         if entry.kind == "join":
@@ -261,8 +263,6 @@ class Views:
             transitional=tuple(node for node in members if node in together or node == me),
         )
         seat.host.hears(group.ViewChanged(view=view))
-
-    # ---- who is together ----------------------------------------------------------------------------------------
 
     def _hears(self, node: int, other: int) -> bool:
         """Whether something said by `other` arrives at `node` now."""
@@ -331,9 +331,18 @@ class Views:
         for seat in self._seats.values():
             for other in self._seats.values():
                 theirs, own = other.agreed, seat.agreed
-                if theirs is None or (own is not None and own.epoch >= theirs.epoch) or seat.ring is other.ring is not None:
+                if (
+                    theirs is None
+                    or (own is not None and own.epoch >= theirs.epoch)
+                    or seat.ring is other.ring is not None
+                ):
                     continue
-                if seat.runs and seat.manager and self._hears(seat.host.id, other.host.id) and self._hears(other.host.id, seat.host.id):
+                if (
+                    seat.runs
+                    and seat.manager
+                    and self._hears(seat.host.id, other.host.id)
+                    and self._hears(other.host.id, seat.host.id)
+                ):
                     seat.host.hears(group.SettingsHeard(agreed=theirs))
 
     def _tell_link(self, seat: _Seat, peer: int, cause: str) -> None:
@@ -377,8 +386,15 @@ class Views:
 
     def _parts(self, present: list[int]) -> list[tuple[int, ...]] | None:
         """The sides of a clean split, in which nobody hears anybody of another side; None: it is not so simple."""
-        heard = {node: tuple(other for other in present if other == node or not self._are_apart(node, other)) for node in present}
-        return list(dict.fromkeys(heard.values())) if all(heard[other] == side for side in heard.values() for other in side) else None
+        heard = {
+            node: tuple(other for other in present if other == node or not self._are_apart(node, other))
+            for node in present
+        }
+        return (
+            list(dict.fromkeys(heard.values()))
+            if all(heard[other] == side for side in heard.values() for other in side)
+            else None
+        )
 
     def _most_of_one_ring(self, nodes: tuple[int, ...]) -> int:
         rings = [id(ring) for node in nodes if (ring := self._seats[node].ring) is not None]
@@ -415,9 +431,7 @@ class Views:
         for seat in seats:
             me = seat.host.id
             came_from, known = former[me]
-            along = {
-                node for node, run in managers.items() if former[node][0] == came_from and known.get(node) == run
-            }
+            along = {node for node, run in managers.items() if former[node][0] == came_from and known.get(node) == run}
             self._tell_view(seat, new, along)
         self._resume()
 

@@ -33,7 +33,9 @@ class ViewsEngines(Views):
 class ViewsNode(SimulatedNode):
     """A node that tells the model when its engine starts, stands still and ends. It also takes two shortcuts for speed."""
 
-    def __init__(self, machine: SimulatedMachine, around: Surroundings, manager: ManagerConfiguration, views: Views) -> None:
+    def __init__(
+        self, machine: SimulatedMachine, around: Surroundings, manager: ManagerConfiguration, views: Views
+    ) -> None:
         super().__init__(machine, around, manager)
         self._views = views
         self._last_renewals = Renewals()
@@ -44,7 +46,9 @@ class ViewsNode(SimulatedNode):
         present = self._views.renewals(self.id, self.now) if self.runs_engine == "heartbeat" else None
         if present is not None:
             peers = tuple(dict((*former.peers, *present.peers)).items())
-            self._last_renewals = Renewals(view=present.view, peers=peers, manager_at=present.manager_at or former.manager_at)
+            self._last_renewals = Renewals(
+                view=present.view, peers=peers, manager_at=present.manager_at or former.manager_at
+            )
         return self._last_renewals
 
     def _engine_loses_power(self) -> None:
@@ -70,7 +74,9 @@ class ViewsNode(SimulatedNode):
         super()._start_engine()
         agreed, file = self.machine.disk.settings, self.manager_configuration
         if file.file is not None:
-            known = [node.id for node in agreed.nodes] if agreed is not None else [number for _, number, _ in file.nodes]
+            known = (
+                [node.id for node in agreed.nodes] if agreed is not None else [number for _, number, _ in file.nodes]
+            )
             self.around.network.acquaint(self.id, known, self.runs_engine)
         self._views.started(self.id, agreed)
 

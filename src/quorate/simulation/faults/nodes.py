@@ -16,8 +16,6 @@ from quorate.simulation.ground_truth import DISK_DELAY_NS
 
 from . import Fault, NodeFault
 
-# ---- machines -----------------------------------------------------------------------------------------------------------
-
 
 class PowerCut(NodeFault, frozen=True, kw_only=True):
     """A machine loses its power, and boots at the end. While the cord is out, a fence device cannot switch it on."""
@@ -110,7 +108,9 @@ class Pause(NodeFault, frozen=True, kw_only=True):
         if node.is_paused or not all(process.alive for process in node.processes.values()):
             return  # the supervisor would start the missing process during the pause
         node.pause(self.ns, with_watchdog=self.with_watchdog, with_clock=self.with_clock)
-        cluster.notify(lambda observer: observer.paused(self.node, with_watchdog=self.with_watchdog, with_clock=self.with_clock))
+        cluster.notify(
+            lambda observer: observer.paused(self.node, with_watchdog=self.with_watchdog, with_clock=self.with_clock)
+        )
 
     def text(self) -> str:
         also = ", with its watchdog" * self.with_watchdog + " and its clock" * self.with_clock
@@ -143,9 +143,6 @@ class ClockAhead(NodeFault, frozen=True, kw_only=True):
 
     def hits(self, cluster: SimulatedCluster) -> Collection[str]:
         return ()
-
-
-# ---- processes ----------------------------------------------------------------------------------------------------------
 
 
 class KillManager(NodeFault, frozen=True, kw_only=True):
@@ -187,13 +184,12 @@ class StopProcess(NodeFault, frozen=True, kw_only=True):
 
     def drawn(self, luck: random.Random) -> Self:
         which = luck.choice(("engine", "manager", "both"))
-        return msgspec.structs.replace(self, which=which, ns=luck.choice((300, 900, 1500, 3000, 5000, 12_000, 25_000)) * MILLISECOND)
+        return msgspec.structs.replace(
+            self, which=which, ns=luck.choice((300, 900, 1500, 3000, 5000, 12_000, 25_000)) * MILLISECOND
+        )
 
     def text(self) -> str:
         return f"{self.which} of {self.node} stands still for {(self.ns or 0) / SECOND:.1f} s"
-
-
-# ---- services ------------------------------------------------------------------------------------------------------------
 
 
 class AgentTrouble(Fault, frozen=True, kw_only=True):
@@ -242,7 +238,9 @@ class ActionsFail(NodeFault, frozen=True, kw_only=True):
         self._troubled(cluster).update((self.node, self.resource, operation) for operation in self.operations)
 
     def end(self, cluster: SimulatedCluster) -> None:
-        self._troubled(cluster).difference_update((self.node, self.resource, operation) for operation in self.operations)
+        self._troubled(cluster).difference_update(
+            (self.node, self.resource, operation) for operation in self.operations
+        )
 
 
 class ServiceDies(NodeFault, frozen=True, kw_only=True):
@@ -255,14 +253,15 @@ class ServiceDies(NodeFault, frozen=True, kw_only=True):
 
     @classmethod
     def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self | None:
-        running = [cls(node=name, resource=each) for name, node in cluster.places.items() for each in sorted(node.machine.services)]
+        running = [
+            cls(node=name, resource=each)
+            for name, node in cluster.places.items()
+            for each in sorted(node.machine.services)
+        ]
         return luck.choice(running) if running else None
 
     def text(self) -> str:
         return f"{self.resource} dies on {self.node}"
-
-
-# ---- Corosync -----------------------------------------------------------------------------------------------------------
 
 
 def _corosync_node(cluster: SimulatedCluster, name: str) -> CorosyncSimulatedNode:
@@ -295,7 +294,11 @@ class KillEveryCorosync(Fault, frozen=True, kw_only=True):
 
     @classmethod
     def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self | None:
-        after_ns = {name: luck.randint(0, 300) * MILLISECOND for name, node in sorted(cluster.nodes.items()) if node.machine.is_on}
+        after_ns = {
+            name: luck.randint(0, 300) * MILLISECOND
+            for name, node in sorted(cluster.nodes.items())
+            if node.machine.is_on
+        }
         return cls(after_ns=after_ns) if after_ns else None
 
     def text(self) -> str:

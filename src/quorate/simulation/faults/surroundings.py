@@ -13,8 +13,6 @@ from quorate.simulation.cluster import SimulatedCluster
 
 from . import Fault, NodeFault
 
-# ---- the network --------------------------------------------------------------------------------------------------------
-
 
 class Partition(Fault, frozen=True, kw_only=True):
     """Only the nodes of one side reach each other. Its end mends the whole network."""
@@ -58,7 +56,9 @@ class OneWayCut(Fault, frozen=True, kw_only=True):
 
     def _wires(self, cluster: SimulatedCluster) -> list[tuple[int, int, str]]:
         links = cluster.network.links if self.links is None else self.links
-        return [(cluster.nodes[source].id, cluster.nodes[target].id, link) for source, target in self.ways for link in links]
+        return [
+            (cluster.nodes[source].id, cluster.nodes[target].id, link) for source, target in self.ways for link in links
+        ]
 
     def begin(self, cluster: SimulatedCluster) -> None:
         for wire in self._wires(cluster):
@@ -76,7 +76,10 @@ class OneWayCut(Fault, frozen=True, kw_only=True):
         return cls(ways=((source, target),), ns=luck.randint(1, 30) * SECOND)
 
     def text(self) -> str:
-        return ", ".join(f"nothing from {source} reaches {target}" for source, target in self.ways) + f" for {self.seconds} s"
+        return (
+            ", ".join(f"nothing from {source} reaches {target}" for source, target in self.ways)
+            + f" for {self.seconds} s"
+        )
 
 
 class CutLink(OneWayCut, frozen=True, kw_only=True):
@@ -87,7 +90,9 @@ class CutLink(OneWayCut, frozen=True, kw_only=True):
         return cls(ways=tuple(itertools.permutations(cluster.nodes, 2)), links=tuple(links), ns=ns)
 
     def hits(self, cluster: SimulatedCluster) -> Collection[str]:
-        is_parted = any(cluster.network.unreachable_since(source, target) is not None for source, target, _ in self._wires(cluster))
+        is_parted = any(
+            cluster.network.unreachable_since(source, target) is not None for source, target, _ in self._wires(cluster)
+        )
         return cluster.places if is_parted else ()
 
     @classmethod
@@ -114,7 +119,9 @@ class BadWire(Fault, frozen=True, kw_only=True):
     @classmethod
     def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self:
         links = cluster.network.links if luck.random() < 0.5 else (luck.choice(cluster.network.links),)
-        chances = {link: (luck.choice((0.01, 0.1, 0.3)), luck.choice((0.0, 0.1)), luck.choice((0.0, 0.2))) for link in links}
+        chances = {
+            link: (luck.choice((0.01, 0.1, 0.3)), luck.choice((0.0, 0.1)), luck.choice((0.0, 0.2))) for link in links
+        }
         return cls(chances=chances, ns=luck.randint(5, 40) * SECOND)
 
     def text(self) -> str:
@@ -141,9 +148,6 @@ class RemoteCut(NodeFault, frozen=True, kw_only=True):
 
     def end(self, cluster: SimulatedCluster) -> None:
         cluster.remotes[self.node].is_plugged = True
-
-
-# ---- fence devices -------------------------------------------------------------------------------------------------------
 
 
 class DeviceTrouble(Fault, frozen=True, kw_only=True):
@@ -187,9 +191,6 @@ class DeviceLies(Fault, frozen=True, kw_only=True):
 
     def text(self) -> str:
         return f"the fence device lies for {self.seconds} s"
-
-
-# ---- arbiters -----------------------------------------------------------------------------------------------------------
 
 
 def some_arbiter(cluster: SimulatedCluster, luck: random.Random) -> str | None:
@@ -250,7 +251,9 @@ class ArbiterSlow(Fault, frozen=True, kw_only=True):
     def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self | None:
         if (arbiter := some_arbiter(cluster, luck)) is None:
             return None
-        return cls(arbiter=arbiter, slow_ms=luck.choice((300, 1_500, 1_990, 2_500, 7_000)), ns=luck.randint(3, 40) * SECOND)
+        return cls(
+            arbiter=arbiter, slow_ms=luck.choice((300, 1_500, 1_990, 2_500, 7_000)), ns=luck.randint(3, 40) * SECOND
+        )
 
     def text(self) -> str:
         return f"{self.arbiter} takes {self.slow_ms} ms for {self.seconds} s"

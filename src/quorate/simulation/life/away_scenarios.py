@@ -96,7 +96,10 @@ def _sent_away(life: Life, name: str, how: str) -> bool:
     if how == "lost":
         life.lose_power(name)
         others = [node for other, node in life.cluster.nodes.items() if other != name]
-        return life.cluster.wait(lambda: all(_is_without(node.manager, name) for node in others), LOST_NS) and life.cluster.rests()
+        return (
+            life.cluster.wait(lambda: all(_is_without(node.manager, name) for node in others), LOST_NS)
+            and life.cluster.rests()
+        )
     return True
 
 
@@ -107,7 +110,11 @@ def _is_without(manager: object, name: str) -> bool:
 
 def _serving(life: Life) -> list[str]:
     """Who is here and may serve."""
-    return [name for name in life.members if (manager := life.cluster.nodes[name].manager) is not None and manager.situation.rights.keep]
+    return [
+        name
+        for name in life.members
+        if (manager := life.cluster.nodes[name].manager) is not None and manager.situation.rights.keep
+    ]
 
 
 def _made(life: Life, following: Agreed) -> bool:
@@ -118,11 +125,16 @@ def _made(life: Life, following: Agreed) -> bool:
 
     def has_lost() -> bool:
         managers = (node.manager for name, node in life.cluster.nodes.items() if name in here)
-        return any(manager is not None and (situation := manager.situation).synced and not situation.rights.keep for manager in managers)
+        return any(
+            manager is not None and (situation := manager.situation).synced and not situation.rights.keep
+            for manager in managers
+        )
 
     if life.cluster.wait(has_lost, OVER_NS):
         lost = " ".join(name for name in here if name not in _serving(life))
-        raise Violation("lost-quorum", f"the settings were changed without any fault, and {lost} may not serve any more")
+        raise Violation(
+            "lost-quorum", f"the settings were changed without any fault, and {lost} may not serve any more"
+        )
     if answers and answers[0].rc:
         life.world.note("admin", f"not done: {answers[0].message}")
     elif answers and answers[0].agreed is not None:

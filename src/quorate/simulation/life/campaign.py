@@ -18,7 +18,9 @@ def life_of(seed: int, kinds: tuple[str, ...] = ()) -> Life:
     """Where changes while a node is away can come, some have an arbiter or a remote node from the beginning."""
     if kinds and not away_scenarios.ACTS.keys() & set(kinds):
         return Life(seed, kinds)
-    has_arbiter, has_remote = (random.Random(f"{seed}/{what}").random() < part for what, part in (("arbiter", 0.4), ("remote", 0.2)))
+    has_arbiter, has_remote = (
+        random.Random(f"{seed}/{what}").random() < part for what, part in (("arbiter", 0.4), ("remote", 0.2))
+    )
     return Life(seed, kinds, has_arbiter=has_arbiter, has_remote=has_remote)
 
 
@@ -38,7 +40,12 @@ def _told(found: Iterable[LifeOutcome], lines: int, chosen: str) -> int:
     for outcome in found:
         totals.add(outcome)
         if outcome.violation:
-            print_violation(outcome, lines if len(totals.bad_seeds) == 1 else 0, f"--life{chosen}", f", {outcome.nodes} nodes at first")
+            print_violation(
+                outcome,
+                lines if len(totals.bad_seeds) == 1 else 0,
+                f"--life{chosen}",
+                f", {outcome.nodes} nodes at first",
+            )
     print(f"{totals.headline()}, digest {totals.digest:08x}")
     print(f"acts: {counted(totals.acts)}")
     if totals.bad_seeds:

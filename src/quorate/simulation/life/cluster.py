@@ -49,26 +49,38 @@ def first_settings(names: Sequence[str], arbiters: tuple[Arbiter, ...] = ()) -> 
     """The settings of the first of these nodes, as `quorate init` writes them."""
     is_pair = len(names) == 2 and not arbiters
     return Settings(
-        cluster="life", node=names[0], key_file="", engine="heartbeat", token_ms=1_000, state_dir="/", run_dir="/",
-        manager_stall_ms=10_000, manager_grace_ms=10_000, log_file="", self_fence_command=(),
+        cluster="life",
+        node=names[0],
+        key_file="",
+        engine="heartbeat",
+        token_ms=1_000,
+        state_dir="/",
+        run_dir="/",
+        manager_stall_ms=10_000,
+        manager_grace_ms=10_000,
+        log_file="",
+        self_fence_command=(),
         quorum=Quorum(two_node=is_pair, wait_for_all=is_pair),
-        arbiters=arbiters, nodes=tuple(ConfiguredNode(name=name, id=id_of(name)) for name in names),
+        arbiters=arbiters,
+        nodes=tuple(ConfiguredNode(name=name, id=id_of(name)) for name in names),
         links=(UdpLink(name="net0", port=5405, addresses={name: address(name) for name in names}),),
-    )  # fmt: skip
+    )
 
 
 class AdministeredCluster(SimulatedCluster):
     """The cluster of one life. `nodes` has all machines that there are, and `agreed` says which of them belong to the cluster."""
 
-    def __init__(self, world: World, names: Sequence[str], arbiters: tuple[Arbiter, ...] = (), site: Piece | None = None) -> None:
+    def __init__(
+        self, world: World, names: Sequence[str], arbiters: tuple[Arbiter, ...] = (), site: Piece | None = None
+    ) -> None:
         self._settings = first_settings(names, arbiters)
-        super().__init__(world, settings_of_nodes(self._settings), cib_of(site), [link.name for link in self._settings.links])
+        super().__init__(
+            world, settings_of_nodes(self._settings), cib_of(site), [link.name for link in self._settings.links]
+        )
         for name in names:
             self.nodes[name].boot()
         if site is not None:
             self.add_remote(REMOTE).boot()
-
-    # ---- machines and files -----------------------------------------------------------------------------------------
 
     def add_machine(self, name: str, file: Agreed) -> SimulatedNode:
         """New, or the place of one that is gone: the disk is empty."""
@@ -92,8 +104,6 @@ class AdministeredCluster(SimulatedCluster):
     def _local(self, name: str, file: Agreed) -> ManagerConfiguration:
         return ManagerConfiguration.of(msgspec.structs.replace(file.over(self._settings), node=name), "simulated")
 
-    # ---- time -------------------------------------------------------------------------------------------------------
-
     def wait(self, is_so: Callable[[], bool], longest_ns: int) -> bool:
         end = self.world.now + longest_ns
         while not is_so():
@@ -104,8 +114,6 @@ class AdministeredCluster(SimulatedCluster):
 
     def rests(self, longest_ns: int = 60 * SECOND) -> bool:
         return self.wait(lambda: not idle.busy(self) and not idle.missing(self), longest_ns)
-
-    # ---- what holds -------------------------------------------------------------------------------------------------
 
     def agreed(self, name: str) -> Agreed | None:
         manager = self.nodes[name].manager
@@ -142,7 +150,13 @@ class AdministeredCluster(SimulatedCluster):
         xml = f'<crm_config><cluster_property_set id="cib-bootstrap-options">{pair}</cluster_property_set></crm_config>'
         answers: list[object] = []
         change = protocol.CibChange(
-            serial=serial, request=request, client="simulated", kind="modify", section="crm_config", xml=xml.encode(), allow_create=True
+            serial=serial,
+            request=request,
+            client="simulated",
+            kind="modify",
+            section="crm_config",
+            xml=xml.encode(),
+            allow_create=True,
         )
         self.ask(node, change, answers.append)
         return self.wait(lambda: bool(answers), longest_ns) and not getattr(answers[0], "rc", 1)

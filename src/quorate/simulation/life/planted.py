@@ -32,7 +32,11 @@ bug = functools.partial(register, BUGS)
 @bug("while a change is not over, only the next electorate counts", "grow votes")
 def former_ignored() -> list[Any]:
     original = agreement.electorate_of
-    return [mock.patch.object(agreement, "electorate_of", lambda agreed: msgspec.structs.replace(original(agreed), former=None))]
+    return [
+        mock.patch.object(
+            agreement, "electorate_of", lambda agreed: msgspec.structs.replace(original(agreed), former=None)
+        )
+    ]
 
 
 @bug("settings are changed while a node may still act by the former ones", "grow remove-the-lost")
@@ -83,22 +87,32 @@ def added_is_fenced() -> list[Any]:
 
 @bug("each node counts by its own file", "edited-somewhere")
 def file_counts() -> list[Any]:
-    return [mock.patch.object(each, "electorate_in", lambda cib, local: current(local, cib)) for each in (replica, cluster)]
+    return [
+        mock.patch.object(each, "electorate_in", lambda cib, local: current(local, cib)) for each in (replica, cluster)
+    ]
 
 
-@bug("while all change their engine, the others do not wait until a node has stopped its services", "engine-without-fencing")
+@bug(
+    "while all change their engine, the others do not wait until a node has stopped its services",
+    "engine-without-fencing",
+)
 def owner_not_awaited() -> list[Any]:
     return [mock.patch.object(EngineRestarts, name, lambda self, node, at: None) for name in ("changes", "sign")]
 
 
-@bug("while all change their engine, a node keeps its services for longer than the others wait", "engine-without-fencing")
+@bug(
+    "while all change their engine, a node keeps its services for longer than the others wait", "engine-without-fencing"
+)
 def kept_too_long() -> list[Any]:
     return [mock.patch.object(no_view, "NO_VIEW_STOP_NS", 60 * SECOND)]
 
 
 @bug("a node that comes back with another engine than the others stays with it", "engine-and-power")
 def engine_not_sought() -> list[Any]:
-    return [mock.patch.object(switching, "STAY_NS", 3_600 * SECOND), mock.patch.object(switching, "STAY_MAX_NS", 3_600 * SECOND)]
+    return [
+        mock.patch.object(switching, "STAY_NS", 3_600 * SECOND),
+        mock.patch.object(switching, "STAY_MAX_NS", 3_600 * SECOND),
+    ]
 
 
 @bug("what a node had to say while its line was slow is never said", "two-at-once")
@@ -117,9 +131,14 @@ def leaving_arbiter_ignored() -> list[Any]:
 
 @bug("settings are changed by which those who are here have no quorum", "tie-breaker")
 def quorum_given_away() -> list[Any]:
-    return [mock.patch.object(place, "costs_quorum", lambda state, arbitration, step, now: "") for place in (clients, steps)]
+    return [
+        mock.patch.object(place, "costs_quorum", lambda state, arbitration, step, now: "") for place in (clients, steps)
+    ]
 
 
-@bug("an arbiter is let go before it knows of the change: it grants to a node that has the former settings", "arbiter-remove")
+@bug(
+    "an arbiter is let go before it knows of the change: it grants to a node that has the former settings",
+    "arbiter-remove",
+)
 def arbiter_not_told() -> list[Any]:
     return [mock.patch.object(steps.Steps, "_is_recorded", lambda self, now: True)]

@@ -50,7 +50,9 @@ class LifeOutcome(msgspec.Struct):
 class Life:
     """`run()` plays the seed."""
 
-    def __init__(self, seed: int, kinds: tuple[str, ...] = (), *, has_arbiter: bool = False, has_remote: bool = False) -> None:
+    def __init__(
+        self, seed: int, kinds: tuple[str, ...] = (), *, has_arbiter: bool = False, has_remote: bool = False
+    ) -> None:
         self.seed = seed
         self.luck = random.Random(f"{seed}/life")
         self.world = World(seed)
@@ -88,12 +90,14 @@ class Life:
             self.outcome.trace = tuple(self.world.trace)
         return self.outcome
 
-    # ---- for acts ---------------------------------------------------------------------------------------------------
-
     @property
     def members(self) -> list[str]:
         """Whose manager has joined."""
-        return [name for name, node in self.cluster.nodes.items() if node.manager is not None and node.manager.situation.synced]
+        return [
+            name
+            for name, node in self.cluster.nodes.items()
+            if node.manager is not None and node.manager.situation.synced
+        ]
 
     def present(self) -> Agreed | None:
         return self.cluster.present(self.luck.choice(self.members)) if self.members else None
@@ -116,7 +120,10 @@ class Life:
         self.note(agreed)
         for epoch in range(wanted.epoch + 1, agreed.epoch):
             if epoch in self.told and not self.told[epoch].says_the_same(agreed):
-                raise Violation("lost-settings", f"a change made from epoch {wanted.epoch} is done, and undoes that of epoch {epoch}")
+                raise Violation(
+                    "lost-settings",
+                    f"a change made from epoch {wanted.epoch} is done, and undoes that of epoch {epoch}",
+                )
 
     def note(self, agreed: Agreed) -> None:
         """A client was told that these hold."""
@@ -152,11 +159,19 @@ class Life:
         """
         if self._is_peace:
             return  # it did not come to that
-        now = [(id(manager), manager.state.cib.configuration_changes) for node in self.cluster.nodes.values() if (manager := node.manager)]
+        now = [
+            (id(manager), manager.state.cib.configuration_changes)
+            for node in self.cluster.nodes.values()
+            if (manager := node.manager)
+        ]
         if now == seen and self.world.now < until:
             self.world.after(TEAR_NS, lambda: self._tear(until, at_the_second, now))
             return
-        steps = {name: (agreed.epoch, agreed.former is None) for name in self.cluster.nodes if (agreed := self.cluster.agreed(name))}
+        steps = {
+            name: (agreed.epoch, agreed.former is None)
+            for name in self.cluster.nodes
+            if (agreed := self.cluster.agreed(name))
+        }
         newest = max(steps.values(), default=(0, True))
         having = [name for name, step in steps.items() if step == newest]
         if len(having) < len(steps) and newest[1] is at_the_second:
@@ -214,8 +229,6 @@ class Life:
     def break_power_switch(self) -> None:
         """No node can be fenced, until all is mended."""
         DeviceTrouble(fail=1.0).inject(self.cluster)
-
-    # ---- phases -----------------------------------------------------------------------------------------------------
 
     def _heal(self) -> None:
         """Mends everything after a while, and switches on what is off."""
@@ -284,9 +297,12 @@ class Life:
         sides = [
             (manager, situation.view)
             for node in self.cluster.nodes.values()
-            if (manager := node.manager) is not None and (situation := manager.situation).synced and situation.rights.quorate
-            and node.manager_process.stopped_until <= self.world.now and node.engine_process.alive
-        ]  # fmt: skip
+            if (manager := node.manager) is not None
+            and (situation := manager.situation).synced
+            and situation.rights.quorate
+            and node.manager_process.stopped_until <= self.world.now
+            and node.engine_process.alive
+        ]
         for (one, here), (other, there) in itertools.combinations(sides, 2):
             if _are_apart(here, there) and not (_shares_quorum(one) and _shares_quorum(other)):
                 names = f"{one.configuration.node} and {other.configuration.node}"
@@ -307,7 +323,9 @@ class Life:
         agreed = self.cluster.agreed(next(iter(self.cluster.nodes)))
         assert agreed is not None
         if self.told and max(self.told) > agreed.epoch:
-            raise Violation("lost-settings", f"a client was told of epoch {max(self.told)}, and there is only {agreed.epoch}")
+            raise Violation(
+                "lost-settings", f"a client was told of epoch {max(self.told)}, and there is only {agreed.epoch}"
+            )
         if agreed.epoch in self.told:
             self.note(agreed)
         idle.check(self.cluster)

@@ -39,7 +39,9 @@ def stop(life: Life, name: str) -> bool:
     node.ask_to_stop()
     if not life.cluster.wait(lambda: node.departed, 60 * SECOND):
         return False
-    return life.cluster.wait(lambda: all(_sees_no(life, other, name) for other in life.members if other != name), 10 * SECOND)
+    return life.cluster.wait(
+        lambda: all(_sees_no(life, other, name) for other in life.members if other != name), 10 * SECOND
+    )
 
 
 def _sees_no(life: Life, name: str, other: str) -> bool:
@@ -230,7 +232,11 @@ def engine_and_power(life: Life) -> str:
 
 def _on(life: Life, engine: str) -> list[str]:
     """Who has applied that it is agreed on."""
-    return [name for name in life.cluster.nodes if (agreed := life.cluster.agreed(name)) is not None and agreed.engine == engine]
+    return [
+        name
+        for name in life.cluster.nodes
+        if (agreed := life.cluster.agreed(name)) is not None and agreed.engine == engine
+    ]
 
 
 @act
@@ -253,7 +259,10 @@ def two_at_once(life: Life) -> str:
     done = [(each, told[0].agreed) for each, told in zip(wanted, answers, strict=True) if told and not told[0].rc]
     for each, holds in done:
         if holds is None or not holds.says_the_same(each):
-            raise Violation("lost-settings", f"a client was told that its change is done, and token_ms is {holds and holds.token_ms}")
+            raise Violation(
+                "lost-settings",
+                f"a client was told that its change is done, and token_ms is {holds and holds.token_ms}",
+            )
         life.done(each, holds)
     return f"two change the same, the second {how}, {len(done)} succeed"
 

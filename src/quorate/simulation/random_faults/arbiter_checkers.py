@@ -26,7 +26,9 @@ class ArbiterChecker(Observer):
         self._shots: list[tuple[int, str, str]] = []  # when a device was told, by whom, at whom
         self._against: dict[tuple[str, str], int] = {}  # (arbiter, node) -> since when it objects to it, or is silent
         self._thinking: dict[str, int] = {}
-        self._beside_since: dict[str, int] = {}  # node -> ns since when it has had quorum beside a greater side that has it
+        self._beside_since: dict[
+            str, int
+        ] = {}  # node -> ns since when it has had quorum beside a greater side that has it
 
     def granted(self, arbiter: Arbiter, holder: str) -> None:
         """While somebody gets the grant nobody on another side still counts it: not by any clock, not from any view."""
@@ -39,14 +41,14 @@ class ArbiterChecker(Observer):
             for line in node.manager.arbitration_inputs.arbitration.lines:
                 counted = line.heard is not None and line.heard.counts(node.now)
                 if line.arbiter.is_one_with(arbiter) and line.votes and counted:
-                    raise Violation(
-                        "two-grants", f"{arbiter.name} grants to {holder}, and {name} still counts it"
-                    )
+                    raise Violation("two-grants", f"{arbiter.name} grants to {holder}, and {name} still counts it")
 
     def _has_slow_clock(self, name: str) -> bool:
         """Return whether the node's clock stood still less than a lease ago. It then counts a grant that has expired."""
         machine = self._cluster.nodes[name].machine
-        lease_ms = max((max(model.arbiter.lease_ms, model.longest_ms) for model in self._cluster.arbiters.voting), default=0)
+        lease_ms = max(
+            (max(model.arbiter.lease_ms, model.longest_ms) for model in self._cluster.arbiters.voting), default=0
+        )
         return machine.clock_lag > 0 and self._cluster.world.now < machine.clock_stopped_until + lease_ms * MILLISECOND
 
     def _view_of(self, name: str) -> object:
@@ -93,7 +95,9 @@ class ArbiterChecker(Observer):
         for name, since in self._beside_since.items():
             if now - since > 12 * SECOND:
                 sides = " | ".join(" ".join(names) for names in views.values())
-                raise Violation("two-electorates", f"{name} has had quorum beside others for {(now - since) // SECOND} s: {sides}")
+                raise Violation(
+                    "two-electorates", f"{name} has had quorum beside others for {(now - since) // SECOND} s: {sides}"
+                )
 
     def _note_objections(self, now: int) -> None:
         """What is really so, whatever the nodes believe."""

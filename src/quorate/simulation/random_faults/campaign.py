@@ -72,7 +72,9 @@ def plan_for(
     return SeedPlan(
         recipe=recipe.name if recipe is not None else "",
         token_ms=token_ms,
-        token_min_ms=token_ms // 4 if engine == "heartbeat" and random.Random(f"adapts/{seed}").random() < ADAPTS else 0,
+        token_min_ms=token_ms // 4
+        if engine == "heartbeat" and random.Random(f"adapts/{seed}").random() < ADAPTS
+        else 0,
         size=size,
         trouble_ns=trouble_s * SECOND,
         kinds=tuple(subset),
@@ -116,7 +118,9 @@ def hunt(mutant: str, seeds: Sequence[int], sizes: Sequence[int], jobs: int) -> 
     """The first seed that catches a planted bug, or None. Faults are those that concern it."""
     kinds, is_self_fencing = MUTANTS[mutant].kinds or GENERAL_FAULTS, MUTANTS[mutant].is_of_promises
     engine = "views" if is_self_fencing else "heartbeat"
-    run = functools.partial(run_seed, sizes=sizes, kinds=kinds, mutant=mutant, engine=engine, is_self_fencing=is_self_fencing)
+    run = functools.partial(
+        run_seed, sizes=sizes, kinds=kinds, mutant=mutant, engine=engine, is_self_fencing=is_self_fencing
+    )
     for outcome in outcomes(run, seeds, jobs, share=1):
         if outcome.violation:
             return outcome
@@ -219,7 +223,6 @@ def _clean_up(cluster: PlannedCluster) -> None:
         cluster.world.after(40 * SECOND, lambda: _clean_up(cluster))
 
 
-# ---- progress --------------------------------------------------------------------------------------------------------
 # How far a long run is, on standard error: in place on a terminal, else a line a minute, so that a log shows it too.
 
 

@@ -44,10 +44,16 @@ class OneOwner(Observer):
     def paused(self, node: str, *, with_watchdog: bool, with_clock: bool) -> None:
         paused, world = self._cluster.nodes[node], self._cluster.world
         state = paused.feeder.state
-        if state is None or not state.report.enforced.off_ms or (state.report.enforced.has_watchdog and not with_watchdog):
+        if (
+            state is None
+            or not state.report.enforced.off_ms
+            or (state.report.enforced.has_watchdog and not with_watchdog)
+        ):
             return
         is_behind = paused.machine.clock_lag > 0 and (with_clock or self.is_tolerated(node))
-        until = paused.machine.paused_until + (state.report.enforced.off_ms * MILLISECOND if is_behind else 0) + MILLISECOND
+        until = (
+            paused.machine.paused_until + (state.report.enforced.off_ms * MILLISECOND if is_behind else 0) + MILLISECOND
+        )
         self._tolerated_until[node] = max(until, self._tolerated_until.get(node, 0))
         world.at(until, self._check_overlap)
 
@@ -64,7 +70,11 @@ class OneOwner(Observer):
 
     def _check(self, resource: str, code: str) -> None:
         nodes = self._cluster.nodes
-        owners = [name for name in self._cluster.owners(resource) if not nodes[name].machine.lied_about and not self.is_tolerated(name)]
+        owners = [
+            name
+            for name in self._cluster.owners(resource)
+            if not nodes[name].machine.lied_about and not self.is_tolerated(name)
+        ]
         if len(owners) > 1:
             raise Violation(code, f"{resource} is active on {' and '.join(owners)}")
 
@@ -165,7 +175,9 @@ class FencingChecker(Observer):
         assert manager is not None
         lied = liars(manager.state).get(device)
         if lied is not None and manager.state.presence(target) is not Presence.ONLINE:
-            raise Violation("liar-trusted", f"{by} fences {target} with {device}, which has said of {lied} what was not true")
+            raise Violation(
+                "liar-trusted", f"{by} fences {target} with {device}, which has said of {lied} what was not true"
+            )
 
     def takes_power(self, by: str, target: str, ordered: int) -> None:
         """Checks that one of two nodes is left when they lose each other and nothing else.
@@ -188,14 +200,25 @@ class FencingChecker(Observer):
             raise Violation("fenced-all-the-same", f"{by} fences {target}, and fencing is switched off")
         if view is None or (self._plan.needs_majority and 2 * len(view.nodes) <= self._plan.size):
             raise Violation("fenced-without-quorum", f"{by} fences {target} from a view without a majority")
-        if self._plan.policy != "ignore" and isinstance(engine, SimulatedCorosync) and engine.has_vetoed_for(VETO_KNOWN_NS):
+        if (
+            self._plan.policy != "ignore"
+            and isinstance(engine, SimulatedCorosync)
+            and engine.has_vetoed_for(VETO_KNOWN_NS)
+        ):
             raise Violation("fenced-despite-veto", f"{by} fences {target} although votequorum says no")
         open_requests = [f.request for f in manager.state.fences.values() if f.request.target == target and f.is_open]
         if not any(request.cause for request in open_requests):
             raise Violation("no-cause", f"{by} fences {target} and no request says why")
         victim = self._cluster.nodes[target]
-        if set(self._plan.kinds) == {"kill-engine"} and len(victim.engine_process.failed_at) <= ENDS_MAX and victim.manager is not None:
-            raise Violation("engine-not-awaited", f"{by} fences {target}, of which the engine alone has ended: it comes back by itself")
+        if (
+            set(self._plan.kinds) == {"kill-engine"}
+            and len(victim.engine_process.failed_at) <= ENDS_MAX
+            and victim.manager is not None
+        ):
+            raise Violation(
+                "engine-not-awaited",
+                f"{by} fences {target}, of which the engine alone has ended: it comes back by itself",
+            )
         if (
             victim.manager is not None
             and victim.engine_process.alive

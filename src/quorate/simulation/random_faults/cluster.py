@@ -64,9 +64,13 @@ class _Tally(Observer):
 class PlannedCluster(SimulatedCluster):
     """The cluster of a plan. Its disks are empty, and `form` loads its configuration. `luck` draws its faults."""
 
-    def __init__(self, seed: int, plan: SeedPlan, *, make_manager: Callable[[ManagerConfiguration], Manager] = Manager) -> None:
+    def __init__(
+        self, seed: int, plan: SeedPlan, *, make_manager: Callable[[ManagerConfiguration], Manager] = Manager
+    ) -> None:
         ids = {f"n{i + 1}": i + 1 for i in range(plan.size)}
-        super().__init__(World(seed), [_manager_settings(plan, name, ids) for name in ids], None, LINKS, ENGINES[plan.engine])
+        super().__init__(
+            World(seed), [_manager_settings(plan, name, ids) for name in ids], None, LINKS, ENGINES[plan.engine]
+        )
         self.plan = plan
         self.luck = self.world.stream("faults")
         self.agents = SimpleAgents(self.between)
@@ -77,10 +81,20 @@ class PlannedCluster(SimulatedCluster):
         self.trace = _Tally(self.world, self.outcome)
         self.one_owner = OneOwner(self, self.configuration.exclusive if plan.is_exclusive else frozenset())
         self._arbiter_rules = ArbiterChecker(self, plan, self.one_owner)
-        self.observers += [self.one_owner, SoundLog(self, plan), WaitForAll(self, plan), FencingChecker(self, plan), self._arbiter_rules]
+        self.observers += [
+            self.one_owner,
+            SoundLog(self, plan),
+            WaitForAll(self, plan),
+            FencingChecker(self, plan),
+            self._arbiter_rules,
+        ]
         self._resets = ResetChecker(self, self.configuration.exclusive)
         self._serving_node = ServingNodeChecker(self, plan, self.unsettled)
-        self.observers[:0] = [self._resets, self._serving_node, PromiseChecker(self)]  # they judge a reset before it is excused
+        self.observers[:0] = [
+            self._resets,
+            self._serving_node,
+            PromiseChecker(self),
+        ]  # they judge a reset before it is excused
         self._orders = 0  # that fence devices have yet to carry out, whether or not somebody still waits for them
         self.acknowledged: set[str] = set()
         self.forced: set[str] = set()  # acknowledged, and written without quorum
@@ -93,11 +107,17 @@ class PlannedCluster(SimulatedCluster):
     def _first_configuration(self) -> SimulatedConfiguration:
         plan, names, wait_s = self.plan, list(self.nodes), self.plan.defence.watchdog_wait_s
         if plan.rounds:
-            return one_service(names, stonith=plan.stonith, policy=plan.policy, watchdog_wait_s=wait_s, failover_time=plan.failover_time)
+            return one_service(
+                names,
+                stonith=plan.stonith,
+                policy=plan.policy,
+                watchdog_wait_s=wait_s,
+                failover_time=plan.failover_time,
+            )
         rng = self.world.stream("configuration")
-        return simulated_configuration(names, rng, plan.policy, plan.stonith, accepted=not plan.is_exclusive, watchdog_wait_s=wait_s)
-
-    # ---- agents and the power switch ------------------------------------------------------------------------------
+        return simulated_configuration(
+            names, rng, plan.policy, plan.stonith, accepted=not plan.is_exclusive, watchdog_wait_s=wait_s
+        )
 
     def between(self, low: int, high: int) -> int:
         return self._luck.randint(low, high)  # with the draw of the base class, every seed would give another run
@@ -149,8 +169,6 @@ class PlannedCluster(SimulatedCluster):
             self.excuse(target)
             self.world.after(8 * SECOND, node.boot)
 
-    # ---- the client ---------------------------------------------------------------------------------------------
-
     def ask_change(self, node: str, forced: bool = False) -> None:
         """Sets one more cluster option through this node; every fourth time by a patch set, as the shell does."""
         serial, request = self.new_request("request")
@@ -158,9 +176,15 @@ class PlannedCluster(SimulatedCluster):
         pair = f'<nvpair id="{option}" name="{option}" value="1"/>'
         xml = f'<crm_config><cluster_property_set id="cib-bootstrap-options">{pair}</cluster_property_set></crm_config>'.encode()
         change = protocol.CibChange(
-            serial=serial, request=request, client="simulated", kind="modify", section="crm_config", xml=xml, allow_create=True,
+            serial=serial,
+            request=request,
+            client="simulated",
+            kind="modify",
+            section="crm_config",
+            xml=xml,
+            allow_create=True,
             forced=forced,
-        )  # fmt: skip
+        )
         manager = self.nodes[node].manager
         if serial % 4 == 0 and manager is not None:
             change = msgspec.structs.replace(change, kind="patch", section=None, xml=_patch_set(manager.state.cib, xml))
@@ -210,7 +234,13 @@ class PlannedCluster(SimulatedCluster):
     def _modify(self, node: str, purpose: str, section: str, xml: str) -> None:
         serial, request = self.new_request(purpose)
         change = protocol.CibChange(
-            serial=serial, request=request, client="simulated", kind="modify", section=section, xml=xml.encode(), allow_create=True
+            serial=serial,
+            request=request,
+            client="simulated",
+            kind="modify",
+            section=section,
+            xml=xml.encode(),
+            allow_create=True,
         )
         self.ask(node, change)
 
@@ -260,16 +290,23 @@ class PlannedCluster(SimulatedCluster):
         """Loads the configuration through the first node that may write, again and again until it is acknowledged."""
         if "configured" in self.acknowledged:
             return
-        able = [name for name, node in sorted(self.nodes.items()) if node.manager is not None and node.manager.situation.rights.write]
+        able = [
+            name
+            for name, node in sorted(self.nodes.items())
+            if node.manager is not None and node.manager.situation.rights.write
+        ]
         if able:
             serial, _ = self.new_request("configure")
             change = protocol.CibChange(
-                serial=serial, request="configure", client="simulated", kind="replace", section="configuration", xml=self.configuration.xml
+                serial=serial,
+                request="configure",
+                client="simulated",
+                kind="replace",
+                section="configuration",
+                xml=self.configuration.xml,
             )
             self._write(able[0], change, "configured")
         self.world.after(2 * SECOND, self.configure)
-
-    # ---- time -----------------------------------------------------------------------------------------------------
 
     def _watch(self) -> None:
         """Call the checkers that poll, once a second."""
@@ -296,8 +333,6 @@ class PlannedCluster(SimulatedCluster):
             if self.world.now > deadline:
                 why = self.unsettled()
                 raise Violation("open-fencing" if why.startswith(OPEN_FENCING) else "no-convergence", f"{what}: {why}")
-
-    # ---- what must hold ------------------------------------------------------------------------------------------
 
     def unsettled(self) -> str:
         """Why the cluster is not at rest yet; "" when it is."""
@@ -389,7 +424,12 @@ def _file(plan: SeedPlan, ids: dict[str, int]) -> Agreed:
         cluster="simulated",
         nodes=tuple(ConfiguredNode(name=name, id=number) for name, number in ids.items()),
         links=tuple(
-            UdpLink(name=link, number=i, port=5405 + i, addresses={name: f"10.{i}.0.{number}" for name, number in ids.items()})
+            UdpLink(
+                name=link,
+                number=i,
+                port=5405 + i,
+                addresses={name: f"10.{i}.0.{number}" for name, number in ids.items()},
+            )
             for i, link in enumerate(LINKS)
         ),
         engine="heartbeat" if plan.engine == "views" else plan.engine,

@@ -47,12 +47,16 @@ class Chosen(msgspec.Struct, frozen=True, kw_only=True):
     def again(self) -> str:
         """The options that a replay must have, too."""
         told = {
-            "faults": "" if self.kinds == ALL_FAULTS else ",".join(self.kinds), "recipes": ",".join(self.recipes), "mutant": self.mutant
-        }  # fmt: skip
+            "faults": "" if self.kinds == ALL_FAULTS else ",".join(self.kinds),
+            "recipes": ",".join(self.recipes),
+            "mutant": self.mutant,
+        }
         if self.is_self_fencing:
             told |= {"nodes": ",".join(map(str, self.sizes)), "engine": self.engine}
             told["faults"] = "" if self.kinds == self_fencing.KINDS else told["faults"]
-        return " --self-fencing" * self.is_self_fencing + "".join(f" --{name} {value}" for name, value in told.items() if value)
+        return " --self-fencing" * self.is_self_fencing + "".join(
+            f" --{name} {value}" for name, value in told.items() if value
+        )
 
 
 def _parser() -> argparse.ArgumentParser:
@@ -86,20 +90,39 @@ def _parser() -> argparse.ArgumentParser:
         default="both",
         help="the group layer (default: every third seed on Corosync). views is a fast model, on which most seeds of --self-fencing run",
     )
-    parser.add_argument("--replay", type=int, metavar="SEED", help="run one seed; a violation is printed with its trace")
     parser.add_argument(
-        "--trace", type=int, default=60, metavar="LINES", help="how many lines of the trace to print for a violation (default 60)"
+        "--replay", type=int, metavar="SEED", help="run one seed; a violation is printed with its trace"
     )
-    parser.add_argument("--jobs", type=int, default=os.cpu_count() or 1, help="how many processes run at once (default: one for each core)")
     parser.add_argument(
-        "--pairs", action="store_true", help="test two nodes with every single fault and every ordered pair of faults, for each defence"
+        "--trace",
+        type=int,
+        default=60,
+        metavar="LINES",
+        help="how many lines of the trace to print for a violation (default 60)",
     )
-    parser.add_argument("--who-serves", action="store_true", help="print which node serves after a fault, for each defence of two nodes")
+    parser.add_argument(
+        "--jobs",
+        type=int,
+        default=os.cpu_count() or 1,
+        help="how many processes run at once (default: one for each core)",
+    )
+    parser.add_argument(
+        "--pairs",
+        action="store_true",
+        help="test two nodes with every single fault and every ordered pair of faults, for each defence",
+    )
+    parser.add_argument(
+        "--who-serves", action="store_true", help="print which node serves after a fault, for each defence of two nodes"
+    )
     parser.add_argument("--recipes", default="", help="test only these defences: " + ", ".join(RECIPES))
     parser.add_argument(
-        "--mutants", action="store_true", help="test the simulator: put each known bug into the code in turn. Each must be found"
+        "--mutants",
+        action="store_true",
+        help="test the simulator: put each known bug into the code in turn. Each must be found",
     )
-    parser.add_argument("--mutant", default="", help="put this bug into the code: " + ", ".join((*MUTANTS, *GROUP_BUGS)))
+    parser.add_argument(
+        "--mutant", default="", help="put this bug into the code: " + ", ".join((*MUTANTS, *GROUP_BUGS))
+    )
     return parser
 
 
@@ -131,21 +154,33 @@ def _chosen(parser: argparse.ArgumentParser, options: argparse.Namespace) -> Cho
     if strange := [name for name in recipes if name not in defences]:
         parser.error(f"no defence {', '.join(strange)}; there are {', '.join(defences)}")
     return Chosen(
-        seeds=options.seeds, first=options.first, sizes=sizes, kinds=kinds, recipes=recipes, engine=options.engine,
-        mutant=options.mutant, jobs=options.jobs, lines=options.trace, is_self_fencing=is_self_fencing,
-    )  # fmt: skip
+        seeds=options.seeds,
+        first=options.first,
+        sizes=sizes,
+        kinds=kinds,
+        recipes=recipes,
+        engine=options.engine,
+        mutant=options.mutant,
+        jobs=options.jobs,
+        lines=options.trace,
+        is_self_fencing=is_self_fencing,
+    )
 
 
 def _with_recipes(parser: argparse.ArgumentParser, chosen: Chosen) -> Chosen:
     """Narrows the sizes and engines to those that all the named defences can have."""
     if chosen.is_self_fencing and not self_fencing.fitting_recipes(chosen.sizes, chosen.recipes):
-        parser.error(f"--nodes {','.join(map(str, chosen.sizes))}: no chosen defence of --self-fencing has so many nodes")
+        parser.error(
+            f"--nodes {','.join(map(str, chosen.sizes))}: no chosen defence of --self-fencing has so many nodes"
+        )
     if not chosen.recipes or chosen.is_self_fencing:
         return chosen
     sizes = tuple(size for size in chosen.sizes if all(size in RECIPES[name].sizes for name in chosen.recipes))
     if not sizes or chosen.engine == "corosync":
         nodes = ",".join(map(str, chosen.sizes))
-        parser.error(f"--recipes {','.join(chosen.recipes)}: no run of --nodes {nodes} --engine {chosen.engine} can have all of them")
+        parser.error(
+            f"--recipes {','.join(chosen.recipes)}: no run of --nodes {nodes} --engine {chosen.engine} can have all of them"
+        )
     return msgspec.structs.replace(chosen, sizes=sizes, engine="heartbeat")
 
 
@@ -175,9 +210,14 @@ def main(arguments: Sequence[str] | None = None) -> int:
         return _mutants((chosen.mutant,), chosen)
     chosen = _as_hunted(chosen) if chosen.mutant else _with_recipes(parser, chosen)
     run = functools.partial(
-        run_seed, sizes=chosen.sizes, kinds=chosen.kinds, mutant=chosen.mutant, engine=chosen.engine, recipes=chosen.recipes or None,
+        run_seed,
+        sizes=chosen.sizes,
+        kinds=chosen.kinds,
+        mutant=chosen.mutant,
+        engine=chosen.engine,
+        recipes=chosen.recipes or None,
         is_self_fencing=chosen.is_self_fencing,
-    )  # fmt: skip
+    )
     if options.replay is not None:
         return _replay(run, options.replay, chosen)
     return _campaign(run, chosen)

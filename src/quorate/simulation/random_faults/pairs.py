@@ -41,7 +41,9 @@ def scripts(recipes: Sequence[str] = (), kinds: Sequence[str] = ()) -> Iterator[
         if 2 not in recipe.sizes or (recipes and name not in recipes):
             continue
         speaks = bool(PlannedCluster(0, plan_of((name, ()))).arbiters.models)
-        faults = [kind for kind in (*PAIR_FAULTS, *(ARBITER_PAIR_FAULTS if speaks else ())) if not kinds or kind in kinds]
+        faults = [
+            kind for kind in (*PAIR_FAULTS, *(ARBITER_PAIR_FAULTS if speaks else ())) if not kinds or kind in kinds
+        ]
         yield from ((name, (kind,)) for kind in faults)
         yield from ((name, (first, second)) for first in faults for second in faults)
 
@@ -50,9 +52,15 @@ def plan_of(script: Script) -> SeedPlan:
     name, faults = script
     recipe = RECIPES[name]
     return SeedPlan(
-        recipe=name, size=2, trouble_ns=TROUBLE_S * SECOND, kinds=faults, two_node=recipe.two_node, policy="stop",
-        stonith=recipe.stonith, in_order=True,
-    )  # fmt: skip
+        recipe=name,
+        size=2,
+        trouble_ns=TROUBLE_S * SECOND,
+        kinds=faults,
+        two_node=recipe.two_node,
+        policy="stop",
+        stonith=recipe.stonith,
+        in_order=True,
+    )
 
 
 def run_script(script: Script) -> SeedOutcome:

@@ -69,7 +69,11 @@ RECIPES: dict[str, Recipe] = {
     recipe.name: recipe
     for recipe in (
         Recipe(name="fencing", text="two_node, power switch", two_node=True, wait_for_all=True),
-        Recipe(name="lock", text="power switch, lock service (asked only when a node is lost)", arbiters=(_arbiter("lock"),)),
+        Recipe(
+            name="lock",
+            text="power switch, lock service (asked only when a node is lost)",
+            arbiters=(_arbiter("lock"),),
+        ),
         Recipe(
             name="lock-held", text="power switch, lock service (hold = true)", arbiters=(_arbiter("lock", hold=True),)
         ),
@@ -103,7 +107,11 @@ RECIPES: dict[str, Recipe] = {
             two_node=True,
             wait_for_all=True,
         ),
-        Recipe(name="lock-reference", text="power switch, lock service, reference address", arbiters=(_arbiter("lock"), _GATE)),
+        Recipe(
+            name="lock-reference",
+            text="power switch, lock service, reference address",
+            arbiters=(_arbiter("lock"), _GATE),
+        ),
         Recipe(
             name="reference-reboot",
             text="two_node, power switch, reference address (reboot = true)",
@@ -125,7 +133,11 @@ RECIPES: dict[str, Recipe] = {
             two_node=True,
             wait_for_all=True,
         ),
-        Recipe(name="lock-delay", text="power switch, lock service, takeover after 20 s", arbiters=(_arbiter("lock"), _DELAY)),
+        Recipe(
+            name="lock-delay",
+            text="power switch, lock service, takeover after 20 s",
+            arbiters=(_arbiter("lock"), _DELAY),
+        ),
         Recipe(
             name="last-man",
             text="power switch, last_man_standing",
@@ -133,9 +145,7 @@ RECIPES: dict[str, Recipe] = {
             wait_for_all=True,
             sizes=(3, 5),
         ),
-        Recipe(
-            name="watchdog", text="watchdogs, no power switch", watchdog=True, watchdog_wait_s=30, sizes=(3, 4, 5)
-        ),
+        Recipe(name="watchdog", text="watchdogs, no power switch", watchdog=True, watchdog_wait_s=30, sizes=(3, 4, 5)),
         Recipe(name="tie-breaker", text="power switch, auto_tie_breaker (lowest)", tie_breaker=True, wait_for_all=True),
     )
 }
@@ -146,10 +156,29 @@ SELF_FENCING_RECIPES: dict[str, Recipe] = {  # those of `--self-fencing`
     for recipe in (
         *(RECIPES[name] for name in ("lock-lapse", "disk-lapse", "watchdog", "lock", "fencing")),
         Recipe(name="lock-feeder", text="lock service, no watchdog, no fence device", arbiters=_LOCK, stonith=False),
-        Recipe(name="lock-dead-device", text="lock service, watchdog, dead device", arbiters=_LOCK, watchdog=True, is_device_dead=True),
+        Recipe(
+            name="lock-dead-device",
+            text="lock service, watchdog, dead device",
+            arbiters=_LOCK,
+            watchdog=True,
+            is_device_dead=True,
+        ),
         Recipe(name="majority-lapse", text="watchdogs, no fence device", stonith=False, watchdog=True, sizes=(3, 4, 5)),
-        Recipe(name="majority-dead-device", text="watchdogs, dead device", watchdog=True, is_device_dead=True, sizes=(3, 4, 5)),
-        Recipe(name="four-lock", text="lock service, watchdogs, no fence device", arbiters=_LOCK, stonith=False, watchdog=True, sizes=(4,)),
+        Recipe(
+            name="majority-dead-device",
+            text="watchdogs, dead device",
+            watchdog=True,
+            is_device_dead=True,
+            sizes=(3, 4, 5),
+        ),
+        Recipe(
+            name="four-lock",
+            text="lock service, watchdogs, no fence device",
+            arbiters=_LOCK,
+            stonith=False,
+            watchdog=True,
+            sizes=(4,),
+        ),
     )
 }
 
@@ -223,9 +252,6 @@ class SeedOutcome(msgspec.Struct):
     trace: tuple[str, ...] = ()
 
 
-# ---- configurations --------------------------------------------------------------------------------------------------
-
-
 class SimulatedConfiguration(msgspec.Struct, frozen=True, kw_only=True):
     """A configuration, and what is expected of it.
 
@@ -256,7 +282,12 @@ def _power(names: list[str]) -> str:
 
 
 def simulated_configuration(
-    names: list[str], luck: random.Random, policy: str, stonith: bool = True, accepted: bool = False, watchdog_wait_s: int = 0
+    names: list[str],
+    luck: random.Random,
+    policy: str,
+    stonith: bool = True,
+    accepted: bool = False,
+    watchdog_wait_s: int = 0,
 ) -> SimulatedConfiguration:
     """A random small configuration, with one fence device that can fence every node, or with `watchdog_wait_s` none.
     `accepted`: two nodes may run without any defence."""
@@ -297,9 +328,16 @@ def one_service(
 
 
 def _document(
-    names: list[str], parts: list[str], constraints: list[str], policy: str, stonith: bool, accepted: bool, stickiness: int,
-    watchdog_wait_s: int = 0, failover_time: str = "",
-) -> bytes:  # fmt: skip
+    names: list[str],
+    parts: list[str],
+    constraints: list[str],
+    policy: str,
+    stonith: bool,
+    accepted: bool,
+    stickiness: int,
+    watchdog_wait_s: int = 0,
+    failover_time: str = "",
+) -> bytes:
     nodes = "".join(f'<node id="{i + 1}" uname="{name}"/>' for i, name in enumerate(names))
     return (
         '<configuration><crm_config><cluster_property_set id="cib-bootstrap-options">'

@@ -18,13 +18,17 @@ from quorate.simulation.world import Violation
 from .plan import SeedPlan
 
 RENEWAL_NS = 3 * SECOND  # a node that is in touch with a majority for so long has been renewed in this time
-FEEDING_NS = SECOND  # the watchdog strikes up to one turn of the feeder early, and the feeder hears of a stop one turn late
+FEEDING_NS = (
+    SECOND  # the watchdog strikes up to one turn of the feeder early, and the feeder hears of a stop one turn late
+)
 CALM_NS = 10 * SECOND  # by then a grant that is always held has followed the service
 RETRIES_NS = 2 * SECOND  # the serving node survives a new fence device that refuses for so long (docs/fencing.md)
 
 
 def _is_awake(node: SimulatedNode, now: int) -> bool:
-    return node.manager is not None and all(process.alive and process.stopped_until <= now for process in node.processes.values())
+    return node.manager is not None and all(
+        process.alive and process.stopped_until <= now for process in node.processes.values()
+    )
 
 
 def _is_same_view(node: SimulatedNode, other: SimulatedNode) -> bool:
@@ -45,7 +49,12 @@ class PromiseChecker(Observer):
         for name, own in tables.items():
             records = [table.records[name] for table in tables.values() if name in table.records]
             latest = max(records, key=lambda record: record.version, default=None)
-            if latest is not None and not latest.is_assumed and own.owed.reason != "left-serving" and not own.owed.covers(latest.promise):
+            if (
+                latest is not None
+                and not latest.is_assumed
+                and own.owed.reason != "left-serving"
+                and not own.owed.covers(latest.promise)
+            ):
                 raise Violation("promise-not-owed", f"{name} has stated {latest.promise}, and its disk has {own.owed}")
 
     def came_to_life(self, node: str, resource: str) -> None:
@@ -62,8 +71,12 @@ class ResetChecker(Observer):
 
     def __init__(self, cluster: SimulatedCluster, exclusive: frozenset[str]) -> None:
         self._cluster, self._exclusive = cluster, exclusive
-        self._started: dict[str, set[str]] = {name: set() for name in cluster.nodes}  # not stopped since; membership only
-        self._busy_at = dict.fromkeys(cluster.nodes, 0)  # when a node last ran a service, or could not know that it ran none
+        self._started: dict[str, set[str]] = {
+            name: set() for name in cluster.nodes
+        }  # not stopped since; membership only
+        self._busy_at = dict.fromkeys(
+            cluster.nodes, 0
+        )  # when a node last ran a service, or could not know that it ran none
         self._in_touch_since: dict[str, int] = {}
         self._renewed_after: dict[str, int] = {}  # each node's last renewal was not before this time
         self._paused_at: dict[str, int] = {}  # when a node's feeder last stopped while its watchdog ran on
@@ -77,7 +90,11 @@ class ResetChecker(Observer):
     def came_to_life(self, node: str, resource: str) -> None:
         self._started[node].add(resource)
         if resource in self._exclusive:
-            self._overtaken |= {owner: node for owner in self._cluster.owners(resource) if owner != node and owner in self._has_overslept}
+            self._overtaken |= {
+                owner: node
+                for owner in self._cluster.owners(resource)
+                if owner != node and owner in self._has_overslept
+            }
 
     def ended(self, node: str, effect: fx.RunAgent, rc: int) -> None:
         if effect.operation == "stop" and rc == 0:
@@ -96,7 +113,9 @@ class ResetChecker(Observer):
         self._in_touch_since.clear()
         for name in nodes:
             if not _is_awake(self._cluster.nodes[name], self._cluster.world.now):
-                self._busy_at[name] = max(self._cluster.world.now, self._cluster.nodes[name].manager_process.stopped_until)
+                self._busy_at[name] = max(
+                    self._cluster.world.now, self._cluster.nodes[name].manager_process.stopped_until
+                )
 
     def lost_power(self, node: str) -> None:
         self._started[node].clear()
@@ -120,8 +139,15 @@ class ResetChecker(Observer):
         node = self._cluster.nodes[name]
         if not node.machine.services:
             del self._overtaken[name]
-        elif node.manager is not None and node.manager.situation.synced and _is_same_view(node, self._cluster.nodes[other]):
-            raise Violation("not-self-fenced", f"{other} has started a service of {name}, which has joined it and still runs that service")
+        elif (
+            node.manager is not None
+            and node.manager.situation.synced
+            and _is_same_view(node, self._cluster.nodes[other])
+        ):
+            raise Violation(
+                "not-self-fenced",
+                f"{other} has started a service of {name}, which has joined it and still runs that service",
+            )
 
     def _is_in_touch(self, node: SimulatedNode, now: int) -> bool:
         """Return whether the members that answer this node, and the arbiters that grant to one of them, have a majority."""
@@ -134,18 +160,25 @@ class ResetChecker(Observer):
         members = tuple(
             name
             for name, other in cluster.nodes.items()
-            if _is_same_view(node, other) and _is_awake(other, now) and not (cluster.network.has_cuts() and self._are_parted(node, other))
+            if _is_same_view(node, other)
+            and _is_awake(other, now)
+            and not (cluster.network.has_cuts() and self._are_parted(node, other))
         )
         votes = electorate.count(members)
         if votes < electorate.needed and len(members) == len(view.nodes):
             for line in manager.arbitration_inputs.arbitration.lines:
                 model = cluster.arbiters.model_of(line.arbiter)
                 answers = not model.is_down and not model.slow_ns and model.holder not in model.cut
-                votes += line.arbiter.weight * (line.votes and answers and any(model.holds(name, now) for name in members))
+                votes += line.arbiter.weight * (
+                    line.votes and answers and any(model.holds(name, now) for name in members)
+                )
         return votes >= electorate.needed
 
     def _are_parted(self, node: SimulatedNode, other: SimulatedNode) -> bool:
-        return any(self._cluster.network.unreachable_since(*way) is not None for way in ((node.id, other.id), (other.id, node.id)))
+        return any(
+            self._cluster.network.unreachable_since(*way) is not None
+            for way in ((node.id, other.id), (other.id, node.id))
+        )
 
     def self_fenced(self, node: str, cause: str) -> None:
         reset, now = self._cluster.nodes[node], self._cluster.world.now
@@ -162,11 +195,15 @@ class ResetChecker(Observer):
         if (paused_at := self._paused_at.get(node, 0)) > renewed_after:  # the feeder may have missed its last turns
             earliest = min(earliest, paused_at + reset.feeder.state.report.reset_ms * MILLISECOND)
         if now < earliest - FEEDING_NS:
-            raise Violation("early-reset", f"{node} was renewed within {(now - renewed_after) // SECOND} s, and is reset: {cause}")
+            raise Violation(
+                "early-reset", f"{node} was renewed within {(now - renewed_after) // SECOND} s, and is reset: {cause}"
+            )
 
     def reported(self, node: str, report: fx.Report) -> None:
         if report.code == "taken-for-off" and node not in self._has_overslept and self._started[node]:
-            raise Violation("taken-for-off", f"the others have taken {node} for off, and it runs {report.fields['resources']}")
+            raise Violation(
+                "taken-for-off", f"the others have taken {node} for off, and it runs {report.fields['resources']}"
+            )
 
 
 class _Survivor(msgspec.Struct, frozen=True):
@@ -201,7 +238,11 @@ class ServingNodeChecker(Observer):
         cluster = self._cluster
         first, second = cluster.nodes.values()
         ways = ((first.id, second.id), (second.id, first.id))
-        if any(cluster.network.unreachable_since(*way) != now for way in ways) or not self._is_healthy(first, second) or self._unsettled():
+        if (
+            any(cluster.network.unreachable_since(*way) != now for way in ways)
+            or not self._is_healthy(first, second)
+            or self._unsettled()
+        ):
             return None
         for node, other in ((first, second), (second, first)):
             if node.machine.services.keys() > other.machine.services.keys():
@@ -213,9 +254,16 @@ class ServingNodeChecker(Observer):
         arbiters = cluster.arbiters.models.values()
         if len(arbiters) > 1 or any(model.is_down or model.slow_ns or model.cut or model.says for model in arbiters):
             return False
-        if any(model.clock(now) < model.closed_until for model in arbiters) or cluster.agent_faults.fail or cluster.agent_faults.slow:
+        if (
+            any(model.clock(now) < model.closed_until for model in arbiters)
+            or cluster.agent_faults.fail
+            or cluster.agent_faults.slow
+        ):
             return False
-        return all(_is_awake(node, now) and not node.machine.disk.is_full and node.machine.disk.delay_ns == DISK_DELAY_NS for node in nodes)
+        return all(
+            _is_awake(node, now) and not node.machine.disk.is_full and node.machine.disk.delay_ns == DISK_DELAY_NS
+            for node in nodes
+        )
 
     def poll(self) -> None:
         if self._survivor is not None and not self._is_healthy(self._cluster.nodes[self._survivor.node]):
@@ -240,5 +288,9 @@ class ServingNodeChecker(Observer):
     def _check(self, node: str, what: str) -> None:
         self.poll()
         survivor = self._survivor
-        if survivor is not None and survivor.node == node and self._cluster.nodes[node].machine.services.keys() >= survivor.services:
+        if (
+            survivor is not None
+            and survivor.node == node
+            and self._cluster.nodes[node].machine.services.keys() >= survivor.services
+        ):
             raise Violation("serving-node-fenced", f"only the heartbeats are cut, and {node}, which serves, {what}")

@@ -289,7 +289,11 @@ def _drawn(kind: type[Fault], cluster: PlannedCluster, luck: random.Random) -> s
     return fault.text()
 
 
-_OF_THE_TABLE = {name: Trouble(partial(_drawn, row.fault), row.needs) for name, row in FAULTS.items() if Campaign.RANDOM in row.drawn_by}
+_OF_THE_TABLE = {
+    name: Trouble(partial(_drawn, row.fault), row.needs)
+    for name, row in FAULTS.items()
+    if Campaign.RANDOM in row.drawn_by
+}
 _SCENARIOS = {
     "leave": Trouble(leave),
     "standby": Trouble(standby),
@@ -321,5 +325,9 @@ def _needing(needs: Needs) -> tuple[str, ...]:
     return tuple(name for name, trouble in TROUBLES.items() if trouble.needs is needs)
 
 
-GENERAL_FAULTS, COROSYNC_FAULTS, ARBITER_FAULTS = _needing(Needs.NOTHING), _needing(Needs.COROSYNC), _needing(Needs.ARBITER)
+GENERAL_FAULTS, COROSYNC_FAULTS, ARBITER_FAULTS = (
+    _needing(Needs.NOTHING),
+    _needing(Needs.COROSYNC),
+    _needing(Needs.ARBITER),
+)
 ALL_FAULTS = (*GENERAL_FAULTS, *COROSYNC_FAULTS, *ARBITER_FAULTS)  # what `--faults` takes

@@ -38,9 +38,6 @@ Steps = Iterator[int]
 Script = Callable[[PlannedCluster, random.Random], Steps]
 
 
-# ---- what the scripts do ----------------------------------------------------------------------------------------------
-
-
 def _ms(rng: random.Random, low: int, high: int) -> int:
     return rng.randint(low, high) * MILLISECOND
 
@@ -136,9 +133,6 @@ def restore_options(cluster: PlannedCluster, by: str) -> None:
         cluster.set_maintenance(by, name, "false")
 
 
-# ---- the scripts ------------------------------------------------------------------------------------------------------
-
-
 def long_cut(cluster: PlannedCluster, rng: random.Random) -> Steps:
     """The serving node is cut off for up to several waits: alone, with half of the nodes, in one direction, or from one node only."""
     node, shape = _serving(cluster, rng), rng.random()
@@ -191,7 +185,10 @@ def option_at_cut(cluster: PlannedCluster, rng: random.Random) -> Steps:
     node, (name, *values) = _serving(cluster, rng), _draw_option(rng)
     longest_ms = rng.choice((10, 300, 2_500))
     if longest_ms > 10:
-        _inject(cluster, SlowDisk(nodes=tuple(cluster.nodes), write_ns=(MILLISECOND, longest_ms * MILLISECOND // 4), ns=15 * SECOND))
+        _inject(
+            cluster,
+            SlowDisk(nodes=tuple(cluster.nodes), write_ns=(MILLISECOND, longest_ms * MILLISECOND // 4), ns=15 * SECOND),
+        )
     changes = rng.randint(1, 4)
     cut_before = rng.randint(changes - 1, changes)
     for number in range(changes + 1):
@@ -269,7 +266,9 @@ def arbiter_moves(cluster: PlannedCluster, rng: random.Random) -> Steps:
     manager = cluster.nodes[node].manager
     agreed = agreed_in(manager.state.cib) if manager is not None else None
     if agreed is not None and agreed.arbiters:
-        moved = tuple(msgspec.structs.replace(each, options=location(each.kind, rng.randint(2, 3))) for each in agreed.arbiters)
+        moved = tuple(
+            msgspec.structs.replace(each, options=location(each.kind, rng.randint(2, 3))) for each in agreed.arbiters
+        )
         cluster.world.note("admin", f"the arbiter moves to {moved[0].options} through {node}")
         cluster.excuse()
         cluster.change_settings(node, msgspec.structs.replace(agreed, arbiters=moved))
@@ -289,7 +288,9 @@ def pause(cluster: PlannedCluster, rng: random.Random) -> Steps:
     node = _serving(cluster, rng) if rng.random() < 0.8 else rng.choice(sorted(cluster.nodes))
     with_watchdog = rng.random() < 0.6
     with_clock = with_watchdog and cluster.plan.engine != "corosync" and rng.random() < 0.5
-    duration = rng.choice((_ms(rng, 300, 4_000), _ms(rng, 4_000, 10_000), _failover_ns(cluster), 2 * _failover_ns(cluster)))
+    duration = rng.choice(
+        (_ms(rng, 300, 4_000), _ms(rng, 4_000, 10_000), _failover_ns(cluster), 2 * _failover_ns(cluster))
+    )
     _inject(cluster, SlowStops(stop_ns=rng.choice((0, 19)) * SECOND, ns=duration + 20 * SECOND))
     _inject(cluster, Pause(node=node, ns=duration, with_watchdog=with_watchdog, with_clock=with_clock))
     yield duration + _ms(rng, 0, 20_000)
@@ -378,27 +379,58 @@ def leave_serving(cluster: PlannedCluster, rng: random.Random) -> Steps:
 SCRIPTS: dict[str, Script] = {
     script.__name__.replace("_", "-"): script
     for script in (
-        long_cut, calm_cut, slow_stop, option_while_lost, option_at_cut, option_alone, grant_swings, rival_lineages, arbiter_moves, pause,
-        pause_and_reboots, watchdog_missing, hung_manager, late_start, leave_serving,
+        long_cut,
+        calm_cut,
+        slow_stop,
+        option_while_lost,
+        option_at_cut,
+        option_alone,
+        grant_swings,
+        rival_lineages,
+        arbiter_moves,
+        pause,
+        pause_and_reboots,
+        watchdog_missing,
+        hung_manager,
+        late_start,
+        leave_serving,
     )
-}  # fmt: skip
+}
 _NEED_ARBITER = ("option-alone", "grant-swings", "rival-lineages", "arbiter-moves")
 _ORDINARY = (
-    "power-cut", "blackout", "kill-manager", "kill-engine", "stop-process", "partition", "one-way-cut", "slow-disk", "disk-full",
-    "agent-trouble", "leave", "upgrade", "standby", "arbiter-down", "arbiter-restart", "arbiter-slow", "arbiter-cut",
-)  # fmt: skip
+    "power-cut",
+    "blackout",
+    "kill-manager",
+    "kill-engine",
+    "stop-process",
+    "partition",
+    "one-way-cut",
+    "slow-disk",
+    "disk-full",
+    "agent-trouble",
+    "leave",
+    "upgrade",
+    "standby",
+    "arbiter-down",
+    "arbiter-restart",
+    "arbiter-slow",
+    "arbiter-cut",
+)
 KINDS = (*SCRIPTS, *_ORDINARY)  # what `--faults` takes
-
-
-# ---- plans and runs ---------------------------------------------------------------------------------------------------
 
 
 def fitting_recipes(sizes: Sequence[int], names: Sequence[str]) -> list[Recipe]:
     """Return the named recipes, or all, that can have one of these sizes."""
-    return [recipe for name, recipe in SELF_FENCING_RECIPES.items() if (not names or name in names) and set(recipe.sizes) & set(sizes)]
+    return [
+        recipe
+        for name, recipe in SELF_FENCING_RECIPES.items()
+        if (not names or name in names) and set(recipe.sizes) & set(sizes)
+    ]
 
 
-def plan_for(seed: int, sizes: Sequence[int], kinds: Sequence[str], engine: str = "both", recipes: Sequence[str] = ()) -> SeedPlan:
+def plan_for(
+    seed: int, sizes: Sequence[int], kinds: Sequence[str], engine: str = "both", recipes: Sequence[str] = ()
+) -> SeedPlan:
     """Return the plan of a seed. Small and new clusters are drawn more often, because their runs are short."""
     rng = random.Random(f"self-fencing/{seed}")
     fitting = fitting_recipes(sizes, recipes)
@@ -406,7 +438,9 @@ def plan_for(seed: int, sizes: Sequence[int], kinds: Sequence[str], engine: str 
     possible_sizes = [size for size in recipe.sizes if size in sizes]
     (size,) = rng.choices(possible_sizes, [10 if size == 3 else 1 for size in possible_sizes])
     (drawn_engine,) = rng.choices(list(ENGINE_WEIGHTS), list(ENGINE_WEIGHTS.values()))
-    possible = [kind for kind in kinds if recipe.votes or not (kind in _NEED_ARBITER or kind.startswith("arbiter-"))] or list(kinds)
+    possible = [
+        kind for kind in kinds if recipe.votes or not (kind in _NEED_ARBITER or kind.startswith("arbiter-"))
+    ] or list(kinds)
     rounds = rng.choices(possible, [4 if kind in SCRIPTS else 1 for kind in possible], k=rng.choice((1, 1, 1, 2, 2, 3)))
     return SeedPlan(
         recipe=recipe.name,

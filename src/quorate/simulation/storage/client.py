@@ -90,8 +90,6 @@ class Client:
             self.world.after(self.luck.randint(0, SECOND), lambda block=block: self._write(block))  # type: ignore[misc]
         self._log_in()
 
-    # ---- writing ----------------------------------------------------------------------------------------------------
-
     def _write(self, block: int) -> None:
         write = self.waiting[block] = Write(block, self.shelf.acknowledged[block] + 1)
         self._send(write)
@@ -140,8 +138,6 @@ class Client:
         self.count += 1
         self.world.after(self.luck.randint(10, 1_500) * MILLISECOND, lambda: self._write(write.block))
 
-    # ---- connections ------------------------------------------------------------------------------------------------
-
     def _log_in(self) -> None:
         for name, controller in self.controllers.items():
             has_one = name in self.connections and self.connections[name].is_up
@@ -168,7 +164,9 @@ class Client:
         path = self.connections.get(name)
         if path is None or name in self.cut or not path.controller.answers:
             return
-        if path.is_up and path.is_known_lost:  # a packet of a connection that the other side has ended is answered with a reset
+        if (
+            path.is_up and path.is_known_lost
+        ):  # a packet of a connection that the other side has ended is answered with a reset
             self.end(path)
         elif path.is_up:
             path.heard_at = None

@@ -63,8 +63,6 @@ class Kernel:
     def reaches_peer(self) -> bool:
         return self.wires["between"] and self.peer.computer.is_on
 
-    # ---- requests ---------------------------------------------------------------------------------------------------
-
     def submit(self, write: Write, path: Connection | None, reply: Reply) -> None:
         request, table = Request(write, path, reply), self.facts.table
         if table is Table.FAIL:
@@ -105,7 +103,9 @@ class Kernel:
 
         if self.reaches_peer:
             peer = self.peer
-            self.world.after(WIRE_NS, lambda: peer.computer.receive(lambda: peer.serve(lending, request.write, answered)))
+            self.world.after(
+                WIRE_NS, lambda: peer.computer.receive(lambda: peer.serve(lending, request.write, answered))
+            )
         self.world.after(REMOTE_TIMEOUT_NS, lambda: self.computer.receive(lambda: end(False)))
 
     def serve(self, lending: int, write: Write, reply: Reply) -> None:
@@ -113,8 +113,6 @@ class Kernel:
             reply(False)
         else:
             self.submit(write, None, reply)
-
-    # ---- steps ------------------------------------------------------------------------------------------------------
 
     def blocks(self, step: interface.Step) -> bool:
         """What is under way must end first."""
@@ -163,7 +161,9 @@ class Kernel:
         if table is Table.REAL and self.name not in self.shelf.active:
             return "there is no such volume here"
         if table is Table.REAL and self.shelf.owner != self.name and self.woke_at <= self.step_began_at:
-            raise Violation("two-real", f"{self.name} serves the volume, and {self.shelf.owner or 'nobody'} has the disks")
+            raise Violation(
+                "two-real", f"{self.name} serves the volume, and {self.shelf.owner or 'nobody'} has the disks"
+            )
         if table is Table.REMOTE and not self.session:
             return "there is no session"
         is_sized = self.facts.is_sized or table in (Table.REAL, Table.REMOTE)
@@ -214,10 +214,13 @@ class Controller:
     def answers(self) -> bool:
         return self.computer.is_on and not self.computer.is_paused
 
-    # ---- the agent --------------------------------------------------------------------------------------------------
-
     def ask(
-        self, action: str, reply: Callable[[int], None], owner: str = "", notice: Notice | None = None, successor: str = ""
+        self,
+        action: str,
+        reply: Callable[[int], None],
+        owner: str = "",
+        notice: Notice | None = None,
+        successor: str = "",
     ) -> None:
         """An agent runs; it starts a keeper if there is none."""
 
@@ -225,11 +228,11 @@ class Controller:
             self._start_keeper()
             self._number += 1
             self._replies[self._number] = reply
-            self._tell(interface.Asked(number=self._number, action=action, owner=owner, successor=successor, notice=notice))
+            self._tell(
+                interface.Asked(number=self._number, action=action, owner=owner, successor=successor, notice=notice)
+            )
 
         self.computer.receive(run)
-
-    # ---- the keeper -------------------------------------------------------------------------------------------------
 
     def _start_keeper(self) -> None:
         if self.front is None:
@@ -281,7 +284,9 @@ class Controller:
     def has_lost_client(self) -> bool:
         now, kernel = self.world.now, self.kernel
         established = {str(each.number): each.silent_ns(now) for each in kernel.connections if not each.is_known_lost}
-        return self._clients.look(established, now, flows=kernel.facts.state in (State.REAL, State.REMOTE) and not kernel.queue)
+        return self._clients.look(
+            established, now, flows=kernel.facts.state in (State.REAL, State.REMOTE) and not kernel.queue
+        )
 
     def _look(self) -> None:
         now, kernel, peer = self.world.now, self.kernel, self.kernel.peer
@@ -296,8 +301,6 @@ class Controller:
         )
         self.computer.set_timer("look", now + LOOK_NS, self._look)
         self._tell(looked)
-
-    # ---- faults -----------------------------------------------------------------------------------------------------
 
     def kill_keeper(self, *, is_guarded: bool = True) -> None:
         """The step that it has begun is perhaps carried out all the same. Its guardian starts another, if it has not died too."""

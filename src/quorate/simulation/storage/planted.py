@@ -81,8 +81,10 @@ def left_overs_kept() -> list[Any]:
 @bug("a remote front goes on lending", "move")
 def lends_on() -> list[Any]:
     original = steps._to_remote
-    return [mock.patch.object(steps, "_to_remote", lambda owner, facts, known: original(owner, _unlent(facts), known)),
-            mock.patch.object(steps, "_to_hold", lambda me, owner, facts, known: _hold(me, owner, _unlent(facts), known))]  # fmt: skip
+    return [
+        mock.patch.object(steps, "_to_remote", lambda owner, facts, known: original(owner, _unlent(facts), known)),
+        mock.patch.object(steps, "_to_hold", lambda me, owner, facts, known: _hold(me, owner, _unlent(facts), known)),
+    ]
 
 
 _hold = steps._to_hold

@@ -44,7 +44,9 @@ class Pair:
         self.luck = random.Random(f"{seed}/storage")
         self.world, self.shelf = World(seed), Shelf()
         self.client = Client(self.world, self.shelf, self.luck)
-        self.controllers = {name: Controller(name, self.world, self.shelf, self.client, self.luck) for name in ("c1", "c2")}
+        self.controllers = {
+            name: Controller(name, self.world, self.shelf, self.client, self.luck) for name in ("c1", "c2")
+        }
         one, other = (each.kernel for each in self.controllers.values())
         one.peer, other.peer, other.wires = other, one, one.wires
         self.client.controllers = self.controllers
@@ -79,8 +81,6 @@ class Pair:
             self.outcome.trace = tuple(self.world.trace)
         return self.outcome
 
-    # ---- for acts ---------------------------------------------------------------------------------------------------
-
     @property
     def serving(self) -> Controller:
         return self.controllers[self.shelf.owner or "c1"]
@@ -106,8 +106,6 @@ class Pair:
                 happen()
 
         self.scheduler.on_step = reached
-
-    # ---- phases -----------------------------------------------------------------------------------------------------
 
     def _heal(self) -> None:
         self.is_peace = True
@@ -148,7 +146,12 @@ class Pair:
         own, lender = controller.kernel, controller.kernel.peer
         if controller.front is None or not controller.answers or not own.reaches_peer or lender.computer.is_paused:
             return False
-        return own.facts.state is State.HELD and lender.facts.state is State.REAL and bool(lender.lending) and lender.put_at < own.put_at
+        return (
+            own.facts.state is State.HELD
+            and lender.facts.state is State.REAL
+            and bool(lender.lending)
+            and lender.put_at < own.put_at
+        )
 
     def _watch(self) -> None:
         """Each second: who waits, and for how long; whether the journal writes back alone. A second in which a controller has no keeper
@@ -159,11 +162,15 @@ class Pair:
             self._held_s[name] = self._held_s[name] + is_kept if waits else 0
             if self._held_s[name] > HOLD_LIMIT_NS // SECOND + HOLD_SLACK_S:
                 raise Violation("held-too-long", f"requests have waited on {name} for {self._held_s[name]} s")
-            is_vain = self._holds_in_vain(controller) and not controller.failing and self.world.now >= controller.slow_until
+            is_vain = (
+                self._holds_in_vain(controller) and not controller.failing and self.world.now >= controller.slow_until
+            )
             self._vain_s[name] = self._vain_s[name] + 1 if is_vain else 0
             if self._vain_s[name] > VAIN_S:
                 raise Violation("held-in-vain", f"{name} waits for a move that was called off")
-        is_alone = self.shelf.write_back and self.shelf.copies < 2 and self.serving.answers and self.serving.front is not None
+        is_alone = (
+            self.shelf.write_back and self.shelf.copies < 2 and self.serving.answers and self.serving.front is not None
+        )
         self._alone_s = self._alone_s + 1 if is_alone else 0
         if self._alone_s > MIRROR_SLACK_S:
             raise Violation("write-back-alone", f"for {self._alone_s} s the journal has answered from one copy")

@@ -103,7 +103,12 @@ def freeze(pair: Pair) -> str:
 def called_off(pair: Pair) -> str:
     """The serving controller is lost for a moment: the other one hears that the set will move, and it does not."""
     near, far = pair.serving, pair.other
-    far.ask("notify", lambda code: None, notice=Notice(is_before=True, operation="demote", nodes=(near.name,)), successor=far.name)
+    far.ask(
+        "notify",
+        lambda code: None,
+        notice=Notice(is_before=True, operation="demote", nodes=(near.name,)),
+        successor=far.name,
+    )
     pair.world.run_until(pair.world.now + 15 * SECOND)
     return f"{near.name} keeps the set"
 

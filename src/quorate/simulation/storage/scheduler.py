@@ -34,7 +34,9 @@ class Scheduler:
     before each step of a transition.
     """
 
-    def __init__(self, world: World, controllers: Mapping[str, Controller], shelf: Shelf, luck: random.Random, *, fences: bool) -> None:
+    def __init__(
+        self, world: World, controllers: Mapping[str, Controller], shelf: Shelf, luck: random.Random, *, fences: bool
+    ) -> None:
         self.world, self.controllers, self.shelf, self.luck, self.fences = world, controllers, shelf, luck, fences
         self.home = next(iter(controllers))
         self.on_step: Callable[[str], None] = lambda name: None
@@ -52,7 +54,9 @@ class Scheduler:
             if controller.answers:
                 self._seen_at[name] = self.world.now
                 self._lost.discard(name)
-        if self.world.now >= self.away_until and (self.world.now >= self._until or (callable(self._wait) and self._wait())):
+        if self.world.now >= self.away_until and (
+            self.world.now >= self._until or (callable(self._wait) and self._wait())
+        ):
             self._wait = next(self._steps)
             self._until = self.world.now + (ACTION_NS if callable(self._wait) else self._wait)
         self.world.after(POLL_NS, self.begin)
@@ -63,8 +67,6 @@ class Scheduler:
         self._steps = self._run()
         self._wait, self._until = 0, 0
         self._monitored_at = -MONITOR_NS
-
-    # ---- one transition after the other -----------------------------------------------------------------------------
 
     def _run(self) -> Steps:
         while True:
@@ -80,7 +82,9 @@ class Scheduler:
         at = next((name for name in online if name in self.shelf.active and self.shelf.owner == name), "")
         home = self.home if self.home in online else online[0]
         for name in online:
-            if self.codes.get(name) in PROMOTED and (name != home or at != home or self.codes[name] != ExitCode.PROMOTED):
+            if self.codes.get(name) in PROMOTED and (
+                name != home or at != home or self.codes[name] != ExitCode.PROMOTED
+            ):
                 yield from self._demote(name, online, home)
         if at and at != home and not (yield from self._stop_set(at)):
             return
@@ -120,8 +124,6 @@ class Scheduler:
             if self.codes.get(name) == ExitCode.NOT_RUNNING:
                 owner = home if name != home and self.codes.get(home) in PROMOTED else ""
                 yield from self._call(name, "start", owner)
-
-    # ---- its steps --------------------------------------------------------------------------------------------------
 
     def _demote(self, name: str, online: list[str], successor: str = "") -> Steps:
         self.on_step("pre-demote")

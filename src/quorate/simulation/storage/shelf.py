@@ -25,9 +25,9 @@ class Shelf:
         self.blocks = [0] * BLOCKS
         self.acknowledged = [0] * BLOCKS
         self.write_back = False
-        self._one_copy: dict[int, int] = {}  # block -> what is on the disks, while its newest data is in one journal only
-
-    # ---- ocf:heartbeat:makeRAID ------------------------------------------------------------------------------------
+        self._one_copy: dict[
+            int, int
+        ] = {}  # block -> what is on the disks, while its newest data is in one journal only
 
     def start(self, name: str, others_are_off: bool) -> bool:
         """An owner that has started anew, without the set, gives its old reservation back."""
@@ -52,8 +52,6 @@ class Shelf:
             self._one_copy.clear()
             self.write_back = False
 
-    # ---- data -------------------------------------------------------------------------------------------------------
-
     def write(self, name: str, block: int, number: int) -> bool:
         """Writes a block. Returns False for a reservation conflict."""
         if self.owner != name or name not in self.active:
@@ -68,7 +66,9 @@ class Shelf:
     def acknowledge(self, block: int, number: int) -> None:
         self.acknowledged[block] = max(self.acknowledged[block], number)
         if self.blocks[block] < number:
-            raise Violation("lost-write", f"block {block} was acknowledged with {number} and holds {self.blocks[block]}")
+            raise Violation(
+                "lost-write", f"block {block} was acknowledged with {number} and holds {self.blocks[block]}"
+            )
 
     def set_write_back(self, on: bool) -> None:
         self.write_back = on
@@ -78,4 +78,6 @@ class Shelf:
     def check(self) -> None:
         for block, number in enumerate(self.acknowledged):
             if self.blocks[block] < number:
-                raise Violation("lost-write", f"block {block} holds {self.blocks[block]}, and {number} was acknowledged")
+                raise Violation(
+                    "lost-write", f"block {block} holds {self.blocks[block]}, and {number} was acknowledged"
+                )

@@ -10,7 +10,9 @@ from .planted import BUGS
 from .run import Pair, StoreOutcome
 from .scenarios import ACTS, SINGLE
 
-DESCRIPTION = "Two nodes with a store, in virtual time: power cuts, cable cuts, disks that hang, processes that are replaced."
+DESCRIPTION = (
+    "Two nodes with a store, in virtual time: power cuts, cable cuts, disks that hang, processes that are replaced."
+)
 
 
 def run_seed(seed: int, kinds: tuple[str, ...] = (), bug: Bug | None = None) -> StoreOutcome:

@@ -72,14 +72,20 @@ class Checks:
             raise Violation("two-histories", f"{node.name} has {events} where there was {self.truth[revision]}")
         restored = sum(event.row is not None and event.row.value.startswith(b"restored-") for event in events)
         if restored not in (0, 3):
-            raise Violation("half-restored", f"{node.name} has {restored} of 3 values of a backup in revision {revision}")
+            raise Violation(
+                "half-restored", f"{node.name} has {restored} of 3 values of a backup in revision {revision}"
+            )
         last = self._followed[node.name]
         if last is not None and revision != last + 1:
             raise Violation("follower", f"{node.name} tells of revision {revision} after {last}")
         self._followed[node.name] = revision
         for event in events:
             lease = self.lease_of.get(event.key)
-            if event.row is None and lease is not None and (early := self.ends.get(lease, 0) - self._pair.world.now) > 0:
+            if (
+                event.row is None
+                and lease is not None
+                and (early := self.ends.get(lease, 0) - self._pair.world.now) > 0
+            ):
                 owner, boot = self.owners[lease]
                 if owner.is_on and owner.boot == boot:
                     raise Violation("lease-ended", f"{event.key!r} is gone {early / SECOND:.1f} s too early")
@@ -93,20 +99,30 @@ class Checks:
             raise Violation("generation", f"{node.name} goes back to generation {generation}")
         self._generations[store.disk] = generation
         if self._crews.setdefault(generation, store.log.crew.disks) != store.log.crew.disks:
-            raise Violation("two-crews", f"{node.name} has {store.log.crew}, and that generation had {self._crews[generation]}")
+            raise Violation(
+                "two-crews", f"{node.name} has {store.log.crew}, and that generation had {self._crews[generation]}"
+            )
         if store.is_both:
             self.barred.discard(store.disk)
         other = node.peer.store
         if store.is_released and other is not None and store.disk in other.log.crew.disks:
-            raise Violation("released", f"{node.name} was told that {node.peer.name} goes on without it, and {other.log.crew} says no")
+            raise Violation(
+                "released",
+                f"{node.name} was told that {node.peer.name} goes on without it, and {other.log.crew} says no",
+            )
         self._look_at_leases(node, store)
         if not store.is_open:
             return
         if store.log.length < self.acknowledged:
-            raise Violation("lost-change", f"{node.name} is open with {store.log.length} of {self.acknowledged} acknowledged entries")
+            raise Violation(
+                "lost-change",
+                f"{node.name} is open with {store.log.length} of {self.acknowledged} acknowledged entries",
+            )
         is_level = store.is_both and other is not None and other.is_both and other.log.count == store.log.count
         if is_level and other is not None and other.log.table.rows != store.log.table.rows:
-            raise Violation("replicas-differ", f"{node.name} and {node.peer.name} have other values after {store.log.count} entries")
+            raise Violation(
+                "replicas-differ", f"{node.name} and {node.peer.name} have other values after {store.log.count} entries"
+            )
         if store.mode is Mode.ALONE and other is not None and other.is_open:
             raise Violation("both-open", f"{node.name} goes on alone while {node.peer.name} is open")
 
@@ -119,4 +135,6 @@ class Checks:
         for lease in store.log.table.leases.values() if now - since > LEASE_NS else ():
             is_own = (lease.node, lease.boot) == (node.name, node.boot)
             if is_own and lease.ttl_ms and now - max(since, self.ends.get(lease.number, now)) > LEASE_NS:
-                raise Violation("lease-stays", f"{node.name} keeps the lease {lease.number}, which nobody has renewed for long")
+                raise Violation(
+                    "lease-stays", f"{node.name} keeps the lease {lease.number}, which nobody has renewed for long"
+                )

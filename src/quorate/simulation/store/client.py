@@ -93,8 +93,6 @@ class Client:
         self._open[self._number] = Question(request, self._pair.checks.answered, self._world.now)
         self.node.happens(ev.Asked(self._number, request))
 
-    # ---- answers ----------------------------------------------------------------------------------------------------
-
     def answered(self, effect: fx.Answer) -> None:
         question = self._open.pop(effect.number, None)
         if question is None:
@@ -108,9 +106,13 @@ class Client:
             case rq.TransactionDone() | rq.Found():
                 is_fresh = isinstance(answer, rq.TransactionDone) or (isinstance(request, rq.Read) and request.is_fresh)
                 if is_fresh and answer.revision < question.floor:
-                    raise Violation("stale", f"{self.node.name} answers from revision {answer.revision} after {question.floor}")
+                    raise Violation(
+                        "stale", f"{self.node.name} answers from revision {answer.revision} after {question.floor}"
+                    )
                 if answer.revision < self._seen:
-                    raise Violation("backwards", f"{self.node.name} answers from revision {answer.revision} after {self._seen}")
+                    raise Violation(
+                        "backwards", f"{self.node.name} answers from revision {answer.revision} after {self._seen}"
+                    )
                 self._seen = answer.revision
                 checks.answered = max(checks.answered, answer.revision)
                 if isinstance(answer, rq.TransactionDone):
@@ -155,4 +157,7 @@ class Client:
     def _refused(self, request: rq.Request, answer: rq.Unavailable) -> None:
         is_calm = not self.node.has_trouble and self._world.now - self.node.troubled_at > STEADY_NS
         if isinstance(request, rq.Renew) and answer.code != "lease-ending" and is_calm:
-            raise Violation("renewal-refused", f"{self.node.name} does not renew a lease ({answer.code}), though only its peer was lost")
+            raise Violation(
+                "renewal-refused",
+                f"{self.node.name} does not renew a lease ({answer.code}), though only its peer was lost",
+            )

@@ -28,8 +28,6 @@ class Group:
         self._counter = 0
         self._is_together = False  # both were in the last view
 
-    # ---- messages ---------------------------------------------------------------------------------------------------
-
     def send(self, sender: Node, message: Message) -> None:
         view, life, data = sender.view, sender.life, encode(message)
         self._world.after(self._luck.randint(1, 4) * MILLISECOND, lambda: self._order(sender, view, life, data))
@@ -59,7 +57,9 @@ class Group:
             self._deliver(sender, NotSent(message.number))
 
     def _bring(self, receiver: Node, sender: Node, data: bytes) -> None:
-        self._deliver(receiver, MessageHeard(decode(data), receiver is sender), is_far=receiver is not self.nodes[self.first])
+        self._deliver(
+            receiver, MessageHeard(decode(data), receiver is sender), is_far=receiver is not self.nodes[self.first]
+        )
 
     def _deliver(self, node: Node, event: MessageHeard | Viewed | NotSent, *, is_far: bool = False) -> None:
         """One after the other. What `is_far` may be lost on the way when the cable is cut."""
@@ -75,8 +75,6 @@ class Group:
                 node.happens(event)
 
         self._world.at(at, arrive)
-
-    # ---- views ------------------------------------------------------------------------------------------------------
 
     def changed(self, *, is_noticed_at_once: bool = False) -> None:
         """A process has begun or ended, or the cable was cut or mended. A process that ends is noticed at once, a lost node is not."""

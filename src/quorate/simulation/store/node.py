@@ -22,7 +22,6 @@ from quorate.simulation.world import World
 from . import parts
 from .parts import Pair
 
-# ---- the disk --------------------------------------------------------------------------------------------------------
 # A disk that the store writes to. A write under way is lost or kept whole, and those behind it are lost with it.
 
 
@@ -102,9 +101,6 @@ class Disk:
         self._is_torn = False
 
 
-# ---- the node --------------------------------------------------------------------------------------------------------
-
-
 BOOT_NS = (3 * SECOND, 8 * SECOND)
 NOTHING_LOST = 1 << 60
 RESTART_NS = 300 * MILLISECOND
@@ -156,8 +152,6 @@ class Node:
     def next_arrival(self) -> int:
         self.arrivals += 1
         return self.arrivals
-
-    # ---- power and process ------------------------------------------------------------------------------------------
 
     def switch_on(self) -> None:
         self._is_coming = False
@@ -234,8 +228,6 @@ class Node:
         if self._backlog:
             self.happens(self._backlog.pop(0))
 
-    # ---- the machine ------------------------------------------------------------------------------------------------
-
     def _tick(self, life: int) -> None:
         if self.life == life:
             if not self.is_paused:
@@ -282,7 +274,10 @@ class Node:
             self.has_trouble = True
         if self.store is not None and self.store.mode is not before:
             self.has_trouble &= not self.is_serving
-            self._world.note(self.name, f"{self.store.mode.value} {self.store.why_not()} {self.store.log.crew} of {self.store.log.length}")
+            self._world.note(
+                self.name,
+                f"{self.store.mode.value} {self.store.why_not()} {self.store.log.crew} of {self.store.log.length}",
+            )
         self._pair.checks.look(self)
 
     def _inject_fault(self, store: Store) -> contextlib.AbstractContextManager[object]:

@@ -30,9 +30,6 @@ BUGS: dict[str, Bug] = {}
 bug = functools.partial(register, BUGS)
 
 
-# ---- the crew rule --------------------------------------------------------------------------------------------------
-
-
 @bug("a node that has booted goes on when the other is off", "stays-off power-both")
 def confirmed_is_enough() -> list[Any]:
     return [mock.patch.object(crew, "may_go_on_alone", lambda disk, crew, *, is_unbroken: disk in crew.disks)]
@@ -62,7 +59,9 @@ def generation_not_raised() -> list[Any]:
     return [mock.patch.object(crew, "alone", lambda disk, crew: Crew(crew.generation, (disk,)))]
 
 
-@bug("a node goes on alone while its disk still writes the crew of both: one generation gets two crews", "leave-meeting")
+@bug(
+    "a node goes on alone while its disk still writes the crew of both: one generation gets two crews", "leave-meeting"
+)
 def overtakes_a_crew() -> list[Any]:
     original = Store._may_go_on
 
@@ -87,7 +86,11 @@ def left_is_off() -> list[Any]:
 
 @bug("the longer log counts, whatever the generation", "short-reign")
 def longest_log_wins() -> list[Any]:
-    return [mock.patch.object(crew, "_rank", lambda hello: (bool(hello.crew.disks), hello.length, hello.crew.generation, hello.node))]
+    return [
+        mock.patch.object(
+            crew, "_rank", lambda hello: (bool(hello.crew.disks), hello.length, hello.crew.generation, hello.node)
+        )
+    ]
 
 
 @bug("a new, empty disk counts as a member", "swapped-disk")
@@ -146,7 +149,11 @@ def joiner_first() -> list[Any]:
 
 @bug("of two disks with one generation, the one that is not in its crew may be the source", "broken-meeting")
 def outsider_as_source() -> list[Any]:
-    return [mock.patch.object(crew, "_rank", lambda hello: (bool(hello.crew.disks), hello.crew.generation, hello.length, hello.node))]
+    return [
+        mock.patch.object(
+            crew, "_rank", lambda hello: (bool(hello.crew.disks), hello.crew.generation, hello.length, hello.node)
+        )
+    ]
 
 
 @bug("a joiner with the whole state may go on alone, without the crew of both on its disk", "broken-meeting")
@@ -159,7 +166,9 @@ def unbroken_is_enough() -> list[Any]:
 
     return [
         mock.patch.object(Store, "_joined", joined),
-        mock.patch.object(crew, "may_go_on_alone", lambda disk, crew, *, is_unbroken: is_unbroken or crew.disks == (disk,)),
+        mock.patch.object(
+            crew, "may_go_on_alone", lambda disk, crew, *, is_unbroken: is_unbroken or crew.disks == (disk,)
+        ),
     ]
 
 
@@ -202,9 +211,6 @@ def hung_process_wakes_unbroken() -> list[Any]:
     return [mock.patch.object(Store, "_saved", saved)]
 
 
-# ---- the disk -------------------------------------------------------------------------------------------------------
-
-
 @bug("after an error of fsync it counts as done", "disk-error power-both")
 def retries_fsync() -> list[Any]:
     return [mock.patch.object(Store, "_not_saved", lambda self, event, now: self._saved(event.number, now))]
@@ -219,9 +225,6 @@ def reads_uncommitted() -> list[Any]:
         self._commit(self.log.length)
 
     return [mock.patch.object(Store, "_log", log)]
-
-
-# ---- leases and followers -------------------------------------------------------------------------------------------
 
 
 @bug("a lease ends although it was renewed", "flap")
@@ -274,7 +277,9 @@ def watch_before_commit() -> list[Any]:
     def handled(self: Store, event: Any, now: int) -> list[Any]:
         """Handles an event without a word of gaps between changes. Only a change that never counts shall show."""
         effects = [effect for effect in handle(self, event, now) if type(effect) is not Changed]
-        return [each for effect in effects for each in ((StartedAnew(), effect) if isinstance(effect, Early) else (effect,))]
+        return [
+            each for effect in effects for each in ((StartedAnew(), effect) if isinstance(effect, Early) else (effect,))
+        ]
 
     return [mock.patch.object(Store, "_log", logged), mock.patch.object(Store, "handle", handled)]
 
@@ -303,9 +308,6 @@ def accepts_change_while_joining() -> list[Any]:
                 self._commit(self.log.length)
 
     return [mock.patch.object(Store, "_go_on", go_on)]
-
-
-# ---- what people do --------------------------------------------------------------------------------------------------
 
 
 @bug("a person starts the disk whose values were given up, and it is alone", "found-disk")
@@ -379,9 +381,6 @@ def forgets_an_end() -> list[Any]:
 @bug("a person can give up the values of a node that is just joining", "late-word")
 def accepts_loss_while_joining() -> list[Any]:
     return [mock.patch.object(Store, "why_no_loss", lambda self: "is-open" if self.is_open else "")]
-
-
-# ---- a disabled store -----------------------------------------------------------------------------------------------
 
 
 @bug("a replica skips an entry that it has failed to apply", "exception")

@@ -126,5 +126,8 @@ class Pair:
         told = []
         for node in self.nodes:
             store = node.store
-            told.append(f"{node.name} " + ("is down" if store is None else f"{store.mode.value} ({store.why_not()}) {store.log.crew}"))
+            told.append(
+                f"{node.name} "
+                + ("is down" if store is None else f"{store.mode.value} ({store.why_not()}) {store.log.crew}")
+            )
         return ", ".join(told)

@@ -136,7 +136,12 @@ def new_disk(pair: Pair, node: Node) -> str:
     node.power_off()
 
     def replace() -> None:
-        if not node.is_on and node.peer.is_serving and node.peer.store is not None and len(node.peer.store.log.crew.disks) == 1:
+        if (
+            not node.is_on
+            and node.peer.is_serving
+            and node.peer.store is not None
+            and len(node.peer.store.log.crew.disks) == 1
+        ):
             node.disk = Disk(f"disk-{node.name}-{pair.world.now}", pair.world, pair.luck)
             node.disk.file = File()
             pair.world.note("act", f"{node.name} has a new, empty disk")
@@ -270,7 +275,9 @@ def found_disk(pair: Pair, node: Node) -> str:
     other.power_off()
     node.switch_on()
     _wait(pair, 4)
-    is_blank = node.store is not None and not node.store.log.crew.disks  # it would begin another store, which never joins the first
+    is_blank = (
+        node.store is not None and not node.store.log.crew.disks
+    )  # it would begin another store, which never joins the first
     if is_blank or not _accepts_loss(pair, node):
         return "has lost nothing"
     _wait(pair, 2)
@@ -412,12 +419,47 @@ def _left(pair: Pair, node: Node) -> None:
 ACTS: dict[str, Act] = {
     act.__name__.replace("_", "-"): act
     for act in (
-        power, power_both, cable, flap, process, processes, hang, disk_error, freeze, hang_killed, leave, leave_store, restore, no_fencing,
-        stays_off, new_disk, swapped_disk, short_reign, leave_alone, hang_alone, late_word, lost_disk, found_disk, broken_meeting,
-        quick_boot, hang_cut, hang_leave, leave_meeting, exception,
+        power,
+        power_both,
+        cable,
+        flap,
+        process,
+        processes,
+        hang,
+        disk_error,
+        freeze,
+        hang_killed,
+        leave,
+        leave_store,
+        restore,
+        no_fencing,
+        stays_off,
+        new_disk,
+        swapped_disk,
+        short_reign,
+        leave_alone,
+        hang_alone,
+        late_word,
+        lost_disk,
+        found_disk,
+        broken_meeting,
+        quick_boot,
+        hang_cut,
+        hang_leave,
+        leave_meeting,
+        exception,
     )
-}  # fmt: skip
+}
 SINGLE = frozenset(ACTS) - {
-    "power-both", "no-fencing", "stays-off", "swapped-disk", "short-reign", "late-word", "lost-disk", "found-disk", "broken-meeting",
-    "hang-cut", "leave-meeting",
-}  # fmt: skip
+    "power-both",
+    "no-fencing",
+    "stays-off",
+    "swapped-disk",
+    "short-reign",
+    "late-word",
+    "lost-disk",
+    "found-disk",
+    "broken-meeting",
+    "hang-cut",
+    "leave-meeting",
+}

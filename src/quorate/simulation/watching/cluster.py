@@ -25,7 +25,10 @@ from quorate.simulation.world import Violation, World
 from .plan import SERVER, Plan
 from .processes import HELPER, OWN_PROGRAMS, ServerProcesses
 
-ACTION_NS = {"monitor": 40 * MILLISECOND, "promote": 900 * MILLISECOND}  # fixed, so that both plays of a seed keep their phase
+ACTION_NS = {
+    "monitor": 40 * MILLISECOND,
+    "promote": 900 * MILLISECOND,
+}  # fixed, so that both plays of a seed keep their phase
 OTHER_NS = 200 * MILLISECOND
 
 
@@ -40,7 +43,9 @@ class WatchedCluster(SimulatedCluster, Observer):
         nodes = tuple((name, number + 1, 1) for number, name in enumerate(plan.names))
         is_pair = plan.size == 2
         settings = [
-            ManagerConfiguration(cluster="daily", node=name, nodes=nodes, two_node=is_pair, wait_for_all=is_pair, settings_digest="daily")
+            ManagerConfiguration(
+                cluster="daily", node=name, nodes=nodes, two_node=is_pair, wait_for_all=is_pair, settings_digest="daily"
+            )
             for name in plan.names
         ]
         super().__init__(world, settings, plan.build_cib())
@@ -84,7 +89,9 @@ class _Agents(SimulatedAgents):
             return SimulatedResult(rc, ns)
         server = self._cluster.servers.get(node) if effect.resource == SERVER and life is not None else None
         if server is not None and not server.is_visible and effect.operation != "stop":
-            return SimulatedResult(OCF_NOT_RUNNING if effect.operation == "monitor" else OCF_ERROR, ns)  # a start finds the port in use
+            return SimulatedResult(
+                OCF_NOT_RUNNING if effect.operation == "monitor" else OCF_ERROR, ns
+            )  # a start finds the port in use
         return SimulatedResult(super().outcome(node, effect, life).rc, ns)
 
 
@@ -95,7 +102,12 @@ class _Runner(SimulatedRunner):
 
     def _ends(self, effect: fx.RunAgent, running: RunningAction, boot: int, outcome: SimulatedResult) -> None:
         server = self._cluster.servers.get(self._name) if effect.resource == SERVER else None
-        if server is not None and effect.operation == "stop" and outcome.rc == OCF_OK and self._is_current(running, boot):
+        if (
+            server is not None
+            and effect.operation == "stop"
+            and outcome.rc == OCF_OK
+            and self._is_current(running, boot)
+        ):
             outcome = SimulatedResult(self._stop(server), outcome.ns)
         if effect.operation == "monitor" and outcome.rc == OCF_NOT_RUNNING and self._cluster.plan.is_promotable:
             self._node.give_score(effect, None)  # as stock agents do

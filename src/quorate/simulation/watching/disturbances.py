@@ -108,7 +108,9 @@ def change_description(cluster: WatchedCluster, node: str) -> None:
 def change_cib(cluster: WatchedCluster, node: str, section: str, xml: str) -> None:
     serial, request = cluster.new_request("change")
     cluster.world.note("admin", xml)
-    change = protocol.CibChange(serial=serial, request=request, kind="modify", section=section, xml=xml.encode(), allow_create=True)
+    change = protocol.CibChange(
+        serial=serial, request=request, kind="modify", section=section, xml=xml.encode(), allow_create=True
+    )
     cluster.ask(node, change)
 
 

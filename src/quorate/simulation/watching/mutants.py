@@ -113,7 +113,9 @@ def interpreter_killed() -> list[Any]:
 
     def service_pids(processes: Sequence[ServiceProcess], own_programs: Collection[str] = ()) -> frozenset[int]:
         programs = {process.program for process in processes if process.has_exited}
-        return original(processes, own_programs) | {each.pid for each in processes if each.program in programs and not each.has_exited}
+        return original(processes, own_programs) | {
+            each.pid for each in processes if each.program in programs and not each.has_exited
+        }
 
     return [mock.patch.object(leftovers, "service_pids", service_pids)]
 

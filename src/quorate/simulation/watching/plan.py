@@ -15,7 +15,16 @@ GROUP = (ADDRESS, MOUNT, SERVER)
 IP, DIRECTORY = "10.0.0.100", "/srv"
 HOME = "n1"
 GAP_ACTS = ("restart", "upgrade", "interface-restart", "remount", "primary-restart")
-ACTS = (*GAP_ACTS, "crash", "crash-and-failed-start", "slow-recovery", "lost-pid-file", "move", "unkillable", "failing-writes")
+ACTS = (
+    *GAP_ACTS,
+    "crash",
+    "crash-and-failed-start",
+    "slow-recovery",
+    "lost-pid-file",
+    "move",
+    "unkillable",
+    "failing-writes",
+)
 SHAPES = ("daemon", "wrapper", "supervised", "interpreter")
 
 
@@ -65,10 +74,14 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
             xml = f'<clone id="site">{pairs("site", "meta_attributes", {"promotable": "true"})}{server}</clone>'
         else:
             parameters = {ADDRESS: {"ip": IP}, MOUNT: {"setting": DIRECTORY}, SERVER: {}}
-            members = (primitive(name, "Service", parameters[name], meta, self.interval_s, "", **monitor) for name in GROUP)
+            members = (
+                primitive(name, "Service", parameters[name], meta, self.interval_s, "", **monitor) for name in GROUP
+            )
             xml = f'<group id="site">{"".join(members)}</group>'
         home = Piece(id="site", xml=xml, constraints=f'<rsc_location id="home" rsc="site" node="{HOME}" score="50"/>')
-        return document(self.names, [home], {"stonith-enabled": "true", "dc-deadtime": "10s"}, 100 if self.is_sticky else 0)
+        return document(
+            self.names, [home], {"stonith-enabled": "true", "dc-deadtime": "10s"}, 100 if self.is_sticky else 0
+        )
 
 
 def draw_plan(seed: int, acts: Sequence[str] = ()) -> Plan:

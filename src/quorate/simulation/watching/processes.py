@@ -35,7 +35,11 @@ class ServerProcesses(msgspec.Struct, kw_only=True):
             ServiceProcess(pid=CHILD, parent=MAIN, session=MAIN, program=child),
         ]
         if has_helper:
-            processes.append(ServiceProcess(pid=HELPER, session=HELPER, program=helper, is_main=True, has_pid_file=helper != "rpcbind"))
+            processes.append(
+                ServiceProcess(
+                    pid=HELPER, session=HELPER, program=helper, is_main=True, has_pid_file=helper != "rpcbind"
+                )
+            )
         return cls(shape=shape, processes={process.pid: process for process in processes})
 
     @property

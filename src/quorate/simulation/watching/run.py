@@ -95,7 +95,9 @@ class Play(Observer):
             self._await_service()
         defaults = pairs("rsc", "meta_attributes", {EVENT_OPTION: str(self.has_events).lower()})
         disturbances.change_cib(cluster, HOME, "rsc_defaults", f"<rsc_defaults>{defaults}</rsc_defaults>")
-        self.world.run_until(self.world.now + 16 * SECOND + self.plan.phase_ns)  # late events of the first crash are over
+        self.world.run_until(
+            self.world.now + 16 * SECOND + self.plan.phase_ns
+        )  # late events of the first crash are over
         return self._await_service()
 
     def _await_service(self) -> str:
@@ -106,12 +108,12 @@ class Play(Observer):
             self.world.run_until(self.world.now + LOOK_NS)
         return node
 
-    # ---- what is true -----------------------------------------------------------------------------------------------
-
     def _list_owners(self, resource: str) -> list[str]:
         nodes = self.cluster.nodes
         owners = self.cluster.owners(resource)
-        return [name for name in owners if not self.plan.is_promotable or nodes[name].machine.services[resource].is_promoted]
+        return [
+            name for name in owners if not self.plan.is_promotable or nodes[name].machine.services[resource].is_promoted
+        ]
 
     def _find_server(self) -> str | None:
         """Return the node on which all parts of the service work."""
@@ -140,19 +142,23 @@ class Play(Observer):
         cib = dc.state.cib
         for resource in GROUP:
             counts = find_failcounts(cib, HistoryCleared(request="", node=node, resource=resource))
-            total = sum(parse_score(pair.get("value")) or 0 for pair in counts if pair.get("name", "").startswith("fail-count"))
+            total = sum(
+                parse_score(pair.get("value")) or 0 for pair in counts if pair.get("name", "").startswith("fail-count")
+            )
             if total >= (self.plan.threshold or INFINITY):
                 return True
-        return any(known.name == node and known.standby for known in unpack(cib.root, self.cluster.nodes[node].wall).nodes)
-
-    # ---- rules that hold in each play -------------------------------------------------------------------------------
+        return any(
+            known.name == node and known.standby for known in unpack(cib.root, self.cluster.nodes[node].wall).nodes
+        )
 
     def lost_power(self, node: str) -> None:
         self._was_fenced = True
 
     def begins(self, node: str, effect: fx.RunAgent) -> None:
         if self.plan.act == "failing-writes" and self._began is not None and effect.operation != "monitor":
-            raise Violation("write-harmed", f"only writes have failed, and {node} runs {effect.operation} of {effect.resource}")
+            raise Violation(
+                "write-harmed", f"only writes have failed, and {node} runs {effect.operation} of {effect.resource}"
+            )
 
     def _check_owners(self) -> None:
         """Only somebody outside the cluster may make a second owner, and a node that has had an event has to find it."""
@@ -163,7 +169,9 @@ class Play(Observer):
         if self.plan.act not in GAP_ACTS:
             raise Violation("two-owners", f"{twice} runs on {' and '.join(self._list_owners(twice))}")
         self._twice_since = self._twice_since or self.world.now
-        must_find = self.has_events and self.plan.has_prompt_events and self.plan.has_reserve and self.plan.on_fail != "block"
+        must_find = (
+            self.has_events and self.plan.has_prompt_events and self.plan.has_reserve and self.plan.on_fail != "block"
+        )
         if must_find and self.world.now - self._twice_since > TWICE_NS:
             raise Violation("twice-unnoticed", f"{twice} keeps running on {' and '.join(self._list_owners(twice))}")
 
@@ -172,19 +180,34 @@ def compare(plan: Plan, events: Play, polling: Play) -> None:
     """Raise `Violation` if the play with events has ended worse than the one without."""
     short_ns = SHORT_RESTART_NS if plan.act in ("restart", "upgrade") else SHORT_GAP_NS
     is_known_stop = plan.act in ("restart", "upgrade") and plan.knows_exits
-    may_move = plan.gap_ns > short_ns and not (plan.is_promotable or is_known_stop) or plan.act == "crash-and-failed-start"
-    allowed = Harm.FENCED if not plan.has_reserve else Harm.MOVED if may_move else Harm.NONE  # a node that cannot store must leave
+    may_move = (
+        plan.gap_ns > short_ns and not (plan.is_promotable or is_known_stop) or plan.act == "crash-and-failed-start"
+    )
+    allowed = (
+        Harm.FENCED if not plan.has_reserve else Harm.MOVED if may_move else Harm.NONE
+    )  # a node that cannot store must leave
     if events.harm > max(polling.harm, allowed):
-        raise Violation("worse-than-polling", f"with events the end is {events.harm.name}, with polling {polling.harm.name}")
+        raise Violation(
+            "worse-than-polling", f"with events the end is {events.harm.name}, with polling {polling.harm.name}"
+        )
     if plan.act == "failing-writes" and events.harm:
         raise Violation("write-harmed", f"only writes have failed, and the end is {events.harm.name}")
     if not plan.has_reserve or events.outage_ns is None:
         return
-    if polling.outage_ns is not None and polling.harm <= events.harm and events.outage_ns > polling.outage_ns + LATER_NS:
-        raise Violation("later-than-polling", f"served after {events.outage_ns / SECOND} s, with polling {polling.outage_ns / SECOND} s")
+    if (
+        polling.outage_ns is not None
+        and polling.harm <= events.harm
+        and events.outage_ns > polling.outage_ns + LATER_NS
+    ):
+        raise Violation(
+            "later-than-polling",
+            f"served after {events.outage_ns / SECOND} s, with polling {polling.outage_ns / SECOND} s",
+        )
     is_plain_crash = plan.act.startswith("crash") and plan.knows_exits and plan.has_prompt_events and not plan.on_fail
     if is_plain_crash and events.outage_ns > CRASH_NS:
-        raise Violation("crash-awaited", f"the server has crashed, and is served again only after {events.outage_ns / SECOND} s")
+        raise Violation(
+            "crash-awaited", f"the server has crashed, and is served again only after {events.outage_ns / SECOND} s"
+        )
 
 
 def play_both(seed: int, plan: Plan) -> ServicesOutcome:

@@ -24,7 +24,6 @@ from . import messages as etcd
 from .link import StoreLink
 from .messages import FAILED_PRECONDITION, INVALID, EtcdError, denied, missing, refusal_of
 
-# ---- users -----------------------------------------------------------------------------------------------------------
 # Who asks, and which keys are his. On loopback the kernel knows which user has the other end of a connection: there are no passwords.
 
 
@@ -92,11 +91,10 @@ class Users:
         return name
 
 
-# ---- the application -------------------------------------------------------------------------------------------------
-
-
 BODY_BYTES_MAX = 128 * 1024  # a request of 60 KiB in base64, and more
-LARGE_BODY_BYTES = 4 * 1024  # larger requests are decoded one in each turn of the event loop, with the small ones in between
+LARGE_BODY_BYTES = (
+    4 * 1024
+)  # larger requests are decoded one in each turn of the event loop, with the small ones in between
 UNREAD_SECONDS = 30.0  # so long a client may read nothing of what it watches
 _PROBE = requests.Read(requests.PUBLIC, is_fresh=False)  # refused while the store is closed: then everything is
 _JSON = (b"content-type", b"application/json")
@@ -163,13 +161,17 @@ class Application:
             case "/v3/kv/deleterange":
                 return etcd.deleted(*await self._ask(etcd.delete_request(fields), requests.TransactionDone, user))
             case "/v3/kv/txn":
-                return etcd.transaction_done(*await self._ask(etcd.transaction_request(fields), requests.TransactionDone, user))
+                return etcd.transaction_done(
+                    *await self._ask(etcd.transaction_request(fields), requests.TransactionDone, user)
+                )
             case "/v3/lease/grant":
                 return etcd.granted(*await self._ask(etcd.grant_request(fields), requests.Granted, user))
             case "/v3/lease/keepalive":
                 return etcd.granted(*await self._ask(requests.Renew(etcd.lease_of(fields)), requests.Granted, user))
             case "/v3/lease/revoke":
-                return etcd.put_done(*await self._ask(requests.Revoke(etcd.lease_of(fields)), requests.TransactionDone, user))
+                return etcd.put_done(
+                    *await self._ask(requests.Revoke(etcd.lease_of(fields)), requests.TransactionDone, user)
+                )
             case "/v3/cluster/member/list":
                 head, _ = await self._ask(_PROBE, requests.Found)
                 return etcd.members(head, self._node, self._address)
@@ -197,8 +199,6 @@ class Application:
         elif isinstance(answer, requests.Seen):
             revision = answer.events[-1].revision
         return etcd.Head(answered.cluster, self._member, revision, answered.generation)
-
-    # ---- watches ----------------------------------------------------------------------------------------------------
 
     async def _watch(self, user: str, request: requests.Watch, receive: Receive, send: Send) -> None:
         """Serve a watch until the client leaves, or something may be missing."""

@@ -21,7 +21,9 @@ def find_uids(names: Iterable[str]) -> set[int]:
     """Return the uids of those users who exist."""
     uids = set()
     for name in names:
-        with contextlib.suppress(KeyError):  # a user who is created later counts as a stranger until the gateway's next start
+        with contextlib.suppress(
+            KeyError
+        ):  # a user who is created later counts as a stranger until the gateway's next start
             uids.add(pwd.getpwnam(name).pw_uid)
     return uids
 
@@ -43,7 +45,9 @@ class UserEntrance(Entrance):
         except OSError:
             uid = None
         self._quota.remove_closed(lambda other: other.fileno() < 0)
-        if (evicted := self._quota.add(connection, uid if uid is not None and uid in self._known else _STRANGER)) is not None:
+        if (
+            evicted := self._quota.add(connection, uid if uid is not None and uid in self._known else _STRANGER)
+        ) is not None:
             with contextlib.suppress(OSError):  # the server reads the end of it, and closes it
                 evicted.shutdown(socket.SHUT_RDWR)
         return connection, address

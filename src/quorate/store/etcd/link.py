@@ -97,7 +97,9 @@ class StoreLink:
     def _cancel_slowest(self, latest: requests.Answered) -> None:
         number, watch = max(self._watches.items(), key=lambda item: item[1].size)
         watch.clear()
-        watch.put(requests.encode(msgspec.structs.replace(latest, number=number, answer=requests.WatchEnded(latest.revision))))
+        watch.put(
+            requests.encode(msgspec.structs.replace(latest, number=number, answer=requests.WatchEnded(latest.revision)))
+        )
         self._end(number)
 
     def _break(self) -> None:
@@ -112,8 +114,6 @@ class StoreLink:
         for watch in self._watches.values():
             watch.put(None)
         self._watches.clear()
-
-    # ---- questions --------------------------------------------------------------------------------------------------
 
     async def ask(self, request: requests.Request, uid: int | None = None) -> requests.Answered:
         """Ask the store for the user `uid`, and return its answer. Raises Refusal where the store does not answer."""

@@ -23,7 +23,6 @@ from quorate.model.store.requests import why_not
 from quorate.model.untrusted import decode_json
 from quorate.model.words import in_words
 
-# ---- refusals --------------------------------------------------------------------------------------------------------
 # What etcd's clients are told where the store does not do what they ask: an HTTP status, a code of gRPC, and one sentence.
 # Patroni compares the sentences of etcd itself, and else the codes: 14 is tried again.
 
@@ -71,9 +70,6 @@ def refusal_of(answer: requests.Unavailable | requests.Refused) -> EtcdError:
     return EtcdError(status, code, text or in_words(say(f"store.{answer.code}", node=answer.about)))
 
 
-# ---- messages --------------------------------------------------------------------------------------------------------
-
-
 TTL_MIN, TTL_MAX = 2, 9_000_000_000  # seconds, as in etcd
 STEPS_MAX = 128
 _WHOLE = 2**63
@@ -98,9 +94,6 @@ class Head(msgspec.Struct, frozen=True):
             "raft_term": self.term,
         }
         return {name: str(value) for name, value in named.items() if value}
-
-
-# ---- questions ------------------------------------------------------------------------------------------------------
 
 
 def parse(body: bytes) -> Message:
@@ -196,9 +189,6 @@ def _delete(fields: Message) -> Delete:
     return Delete(_key(fields), _bytes(fields, "range_end"))
 
 
-# ---- fields ---------------------------------------------------------------------------------------------------------
-
-
 def _only(fields: Message, *known: str) -> None:
     for name, value in fields.items():
         if name not in known and value not in (None, False, 0, "", "0", [], {}):
@@ -250,9 +240,6 @@ def _key(fields: Message) -> bytes:
     if not (key := _bytes(fields, "key")):
         raise invalid("etcdserver: key is not provided")
     return key
-
-
-# ---- answers --------------------------------------------------------------------------------------------------------
 
 
 def found(head: Head, answer: requests.Found) -> Message:

@@ -34,7 +34,6 @@ from .plan import Applying, Limits, Outage
 from .resources import is_the_clusters
 from .settings import NodeSetup, plan_file, write_file
 
-# ---- the report ------------------------------------------------------------------------------------------------------
 # What `quorate apply` tells: one value, as JSON for programs and as lines for people.
 
 
@@ -85,11 +84,10 @@ def _outage_words(outage: Outage) -> str:
     if outage.stops:
         parts.append(f"{', '.join(outage.stops)} will be stopped")
     if outage.deferred:
-        parts.append(f"{'' if parts else 'none now; '}{', '.join(outage.deferred)} will be interrupted when the maintenance ends")
+        parts.append(
+            f"{'' if parts else 'none now; '}{', '.join(outage.deferred)} will be interrupted when the maintenance ends"
+        )
     return f"Predicted outage: {'; '.join(parts) or 'none'}."
-
-
-# ---- the command -----------------------------------------------------------------------------------------------------
 
 
 DIFFERS = 2  # exit code of --check
@@ -102,23 +100,50 @@ DIFFERS = 2  # exit code of --check
 )
 @click.argument("file", required=False)
 @click.option("--check", "is_check", is_flag=True, help="Only show the difference and the predicted outage.")
-@click.option("--json", "is_json", is_flag=True, help="Print one JSON object, also after an error. Needs --check or --yes.")
+@click.option(
+    "--json", "is_json", is_flag=True, help="Print one JSON object, also after an error. Needs --check or --yes."
+)
 @click.option("-y", "--yes", is_flag=True, help="Do not ask.")
 @click.option(
-    "--max-outage", "outage_s", type=click.FloatRange(0, 86_400), metavar="SECONDS",
+    "--max-outage",
+    "outage_s",
+    type=click.FloatRange(0, 86_400),
+    metavar="SECONDS",
     help="Change nothing if a service would be away for longer.",
 )
 @click.option(
-    "--wait", "wait_s", type=click.IntRange(0, 86_400), default=0, metavar="SECONDS",
+    "--wait",
+    "wait_s",
+    type=click.IntRange(0, 86_400),
+    default=0,
+    metavar="SECONDS",
     help="Wait so long until the cluster is ready, and so long again until it has started and stopped everything.",
 )
-@click.option("--force", is_flag=True, help="Go on in spite of unknown names, running resources that are removed, or an unreachable node.")
-@click.option("--local", "is_local", is_flag=True, help="Only write this machine's quorate.toml. The cluster need not run.")
-@click.option("--node", metavar="NAME", help="With --local: which node this machine is. Default: by `uname -n`, else by its addresses.")
+@click.option(
+    "--force",
+    is_flag=True,
+    help="Go on in spite of unknown names, running resources that are removed, or an unreachable node.",
+)
+@click.option(
+    "--local", "is_local", is_flag=True, help="Only write this machine's quorate.toml. The cluster need not run."
+)
+@click.option(
+    "--node",
+    metavar="NAME",
+    help="With --local: which node this machine is. Default: by `uname -n`, else by its addresses.",
+)
 @click.option("--export", "is_export", is_flag=True, help="Print the document of the running cluster.")
 def apply(
-    file: str | None, is_check: bool, is_json: bool, yes: bool, outage_s: float | None, wait_s: int, force: bool, is_local: bool,
-    node: str | None, is_export: bool,
+    file: str | None,
+    is_check: bool,
+    is_json: bool,
+    yes: bool,
+    outage_s: float | None,
+    wait_s: int,
+    force: bool,
+    is_local: bool,
+    node: str | None,
+    is_export: bool,
 ) -> int:
     """Make the cluster match the document FILE, with its settings, nodes and resources.
 
@@ -150,13 +175,17 @@ def _read(call: Invocation, file: str) -> Document:
     try:
         data = call.read_file(file)
     except OSError as error:
-        raise CommandFailed(Exit.NOINPUT, f"{file} cannot be read: {error.strerror or error}; check its name and rights") from None
+        raise CommandFailed(
+            Exit.NOINPUT, f"{file} cannot be read: {error.strerror or error}; check its name and rights"
+        ) from None
     return document.read(data, "standard input" if file == "-" else file)
 
 
 def _export(call: Invocation) -> int:
     with closing(open_backend(call)) as backend:
-        click.echo(_document_of(ChangedCluster(None).agreed if backend.live else None, backend.cib()).encode(), nl=False)
+        click.echo(
+            _document_of(ChangedCluster(None).agreed if backend.live else None, backend.cib()).encode(), nl=False
+        )
     return Exit.OK
 
 
@@ -181,7 +210,9 @@ class _Run:
             report.differs, report.settings, report.difference = plan.changes, plan.settings, plan.change.lines
             report.outage, report.kept, report.ended = plan.outage, plan.kept, plan.ended
             report.warnings = tuple(map(mask_urls, plan.warnings))
-            report.summary = _outage_words(plan.outage) if plan.changes else "Nothing to change: the cluster matches the document."
+            report.summary = (
+                _outage_words(plan.outage) if plan.changes else "Nothing to change: the cluster matches the document."
+            )
             self._show()
             applying.check_outage(plan)
             if self._goes_on("Change the cluster?"):
@@ -192,8 +223,17 @@ class _Run:
     def on_machine(self, wanted: Document, node: str | None) -> None:
         report = self._report
         plan = plan_file(self._call, wanted, node, force=self._limits.force)
-        report.machine, report.differs, report.difference, report.warnings = plan.machine, bool(plan.lines), plan.lines, plan.warnings
-        report.summary = f"This machine is the node {plan.machine.node}." if plan.lines else f"Nothing to change in {plan.machine.file}."
+        report.machine, report.differs, report.difference, report.warnings = (
+            plan.machine,
+            bool(plan.lines),
+            plan.lines,
+            plan.warnings,
+        )
+        report.summary = (
+            f"This machine is the node {plan.machine.node}."
+            if plan.lines
+            else f"Nothing to change in {plan.machine.file}."
+        )
         self._show()
         if self._goes_on(f"Write {plan.machine.file}?"):
             write_file(plan)
@@ -250,7 +290,6 @@ def _next_steps(found: NodeSetup) -> Iterator[str]:
     yield f"Then start the nodes with `{start_command()}`, and give the same document to `quorate apply` on one of them."
 
 
-# ---- --export --------------------------------------------------------------------------------------------------------
 # `quorate apply --export`: the document that describes the running cluster, to begin with.
 
 
@@ -267,10 +306,14 @@ def _document_of(agreed: Agreed | None, cib: Cib) -> str:
         referenced={each.get("id-ref") or "" for each in configuration.iterfind(".//*[@id-ref]")},
         nodes=[node.get("uname") or "" for node in configuration.iterfind("nodes/node")],
     )
-    found = [each for each in listed(objects(configuration)) if each.keyword not in ("node", "property") or len(each.element)]
+    found = [
+        each for each in listed(objects(configuration)) if each.keyword not in ("node", "property") or len(each.element)
+    ]
     texts = [(each.element, render(each, how)) for each in found]
     whole = {element for element, text in texts if is_xml(text)}  # with the resources in it
-    crm = "".join(f"{text}\n" for element, text in texts if whole.isdisjoint(element.iterancestors())).replace("\\\n\t", "\\\n    ")
+    crm = "".join(f"{text}\n" for element, text in texts if whole.isdisjoint(element.iterancestors())).replace(
+        "\\\n\t", "\\\n    "
+    )
     value = f"'''\n{crm}'''" if "'''" not in crm else tomlkit.string(crm).as_string()
     settings = "" if agreed is None else f"{mask_urls(text_of(agreed))}\n"
     return f"{settings}[resources]\ncrm = {value}\n"

@@ -82,13 +82,19 @@ class _DocumentReader(SettingsReader):
             return Document(source=self.source, cluster=cluster, resources=resources)
         if "nodes" not in values:
             key = next(key for key in values if key != "cluster")
-            self._mistake((key,), "a document has all settings or none", "add [[nodes]] and the rest, as `quorate settings` prints them")
+            self._mistake(
+                (key,),
+                "a document has all settings or none",
+                "add [[nodes]] and the rest, as `quorate settings` prints them",
+            )
             raise SettingsError(self.mistakes)
         try:
             settings = self.settings(Settings)
         except SettingsError as error:  # nobody has written `node`
             raise SettingsError([each for each in error.mistakes if each.key != "node"] or error.mistakes) from None
-        return Document(source=self.source, cluster=settings.cluster, settings=settings, values=values, resources=resources)
+        return Document(
+            source=self.source, cluster=settings.cluster, settings=settings, values=values, resources=resources
+        )
 
     def _load(self) -> Raw:
         """What the reader of quorate.toml sees: the file of the first node."""
@@ -104,20 +110,24 @@ class _DocumentReader(SettingsReader):
         self._unknown_in((), {key: None for key in raw if key not in misplaced}, [*known, RESOURCES])
         super()._unknown_keys({key: value for key, value in raw.items() if key in known})
 
-    # ---- the syntax -----------------------------------------------------------------------------------------------------
-
     def _parsed(self) -> Raw:
-        first = next((line.strip() for line in self.text.splitlines() if line.strip() and not line.lstrip().startswith("#")), "")
+        first = next(
+            (line.strip() for line in self.text.splitlines() if line.strip() and not line.lstrip().startswith("#")), ""
+        )
         try:
             return self._json() if first.startswith("{") else values_of(self.text, self.source)
         except (RecursionError, TooDeep):
             raise self._unusable(say("mistakes.too-deep"), say("mistakes.name-file")) from None
         except NotToml as error:
             if first and keyword_of(first.split()[0]) is not None and first.split()[1:2] != ["="]:
-                raise self._unusable("it has only crm text", "put it below [resources], between crm = ''' and '''") from None
+                raise self._unusable(
+                    "it has only crm text", "put it below [resources], between crm = ''' and '''"
+                ) from None
             if first.startswith("<") or _YAML.match(first) or os.path.splitext(self.source)[1] in (".yml", ".yaml"):
                 other = "XML" if first.startswith("<") else "YAML"
-                raise self._unusable(f"it looks like {other}", "write TOML or JSON; `quorate apply --export` prints an example") from None
+                raise self._unusable(
+                    f"it looks like {other}", "write TOML or JSON; `quorate apply --export` prints an example"
+                ) from None
             raise SettingsError([error.mistake]) from None
 
     def _json(self) -> Raw:
@@ -125,7 +135,9 @@ class _DocumentReader(SettingsReader):
             found: Raw = json.loads(self.text, object_pairs_hook=self._object)
             json.dumps(found, ensure_ascii=False).encode()  # half of a surrogate pair is no text
         except json.JSONDecodeError as error:
-            raise self._unusable(f"it is not valid JSON ({error.msg})", say("mistakes.correct-line"), error.lineno) from None
+            raise self._unusable(
+                f"it is not valid JSON ({error.msg})", say("mistakes.correct-line"), error.lineno
+            ) from None
         except (ValueError, RecursionError) as error:
             raise self._unusable(f"it is not valid JSON ({error})", say("mistakes.correct-text")) from None
         return found
@@ -141,8 +153,6 @@ class _DocumentReader(SettingsReader):
 
     def _unusable(self, what: Said, remedy: Said, line: int = 0) -> SettingsError:
         return SettingsError([Mistake(source=self.source, line=line, key="", what=what, remedy=remedy)])
-
-    # ---- [resources] ----------------------------------------------------------------------------------------------------
 
     def _resources(self, table: Raw) -> Resources:
         self._unknown_in((RESOURCES,), table, _KEYS)
@@ -177,7 +187,11 @@ def _wrong_values(table: Raw) -> Iterator[tuple[Path, Said, Said]]:
     if not isinstance(prune, bool):
         yield (RESOURCES, "prune"), say("mistakes.no-switch", value=repr(prune)), say("mistakes.write-switch")
     elif prune and "crm" not in table:
-        yield (RESOURCES, "prune"), "without the key crm, it would remove everything", "add crm with all that is to stay"
+        yield (
+            (RESOURCES, "prune"),
+            "without the key crm, it would remove everything",
+            "add crm with all that is to stay",
+        )
     seen: dict[str, str] = {}
     for key in _LISTS:
         names = table.get(key, [])

@@ -72,11 +72,19 @@ def carry_over(taken: set[str], old: Element, new: Element) -> None:
     holders = {each.get("id") for each in new.iterancestors(*CONTAINERS)}
     left = [each for each in old.iterancestors(*CONTAINERS) if each.get("id") not in holders]
     kept = [(META, pair) for name in OF_RESOURCES for pair in _pairs(old, META, name)]
-    kept += [(META, pair) for each in left for name in OF_RESOURCES for pair in _pairs(each, META, name) if _is_on(pair)]
-    kept += [(PARAMETERS, pair) for pair in old.iterfind(f"{PARAMETERS}/nvpair") if (pair.get("value") or "").startswith(MARK)]
+    kept += [
+        (META, pair) for each in left for name in OF_RESOURCES for pair in _pairs(each, META, name) if _is_on(pair)
+    ]
+    kept += [
+        (PARAMETERS, pair)
+        for pair in old.iterfind(f"{PARAMETERS}/nvpair")
+        if (pair.get("value") or "").startswith(MARK)
+    ]
     for tag, pair in kept:
         holder, name = pair.getparent(), pair.get("name") or ""
-        has_rule = holder is not None and holder.find("rule") is not None  # no command writes that: it is a part of the definition
+        has_rule = (
+            holder is not None and holder.find("rule") is not None
+        )  # no command writes that: it is a part of the definition
         if not has_rule and not _pairs(new, tag, name):
             _add_pair(taken, new, tag, name, pair.get("value") or "")
 
@@ -102,7 +110,9 @@ def in_force(cib: Cib) -> list[str]:
         if is_move(each):
             found.append(f"{each.keyword} {each.id}")
         for pair in filter(_is_on, _switches(each)):
-            found.append(f"{'the cluster' if each.keyword == 'property' else each.id}: {pair.get('name')}={pair.get('value')}")
+            found.append(
+                f"{'the cluster' if each.keyword == 'property' else each.id}: {pair.get('name')}={pair.get('value')}"
+            )
     for node in (state.get("uname") or "" for state in cib.status.iterchildren("node_state")):
         switches = (pair for name in OF_NODES for pair in passing(cib, node, name) if _is_on(pair))
         found += [f"{node}: {pair.get('name')}={pair.get('value')} until it reboots" for pair in switches]
@@ -112,7 +122,11 @@ def in_force(cib: Cib) -> list[str]:
 def after_maintenance(cib: Cib) -> Element | None:
     """A copy of the document in which the cluster manages everything again; None: it does so now."""
     root = copy.deepcopy(cib.root)
-    found = [pair for pair in root.iter("nvpair") if pair.get("name") in ("maintenance", "maintenance-mode", "is-managed") and _is_on(pair)]
+    found = [
+        pair
+        for pair in root.iter("nvpair")
+        if pair.get("name") in ("maintenance", "maintenance-mode", "is-managed") and _is_on(pair)
+    ]
     for pair in found:
         pair.set("value", "true" if pair.get("name") == "is-managed" else "false")
     return root if found else None
@@ -135,7 +149,6 @@ def _is_on(pair: Element) -> bool:
     return not is_true(value, True) if pair.get("name") == "is-managed" else is_true(value)
 
 
-# ---- lines of nodes --------------------------------------------------------------------------------------------------
 # `node` lines of a document: they add attributes to a node, and are the only way for a document to end a standby or a maintenance.
 
 
@@ -159,7 +172,10 @@ def put_node(session: Session, line: LoadedLine, element: Element) -> list[tuple
     for attribute, former in before.items():
         for text in (pair.get("value") or "" for pair in _pairs(element, PARAMETERS, attribute)[-1:]):
             if (is_on := boolean(text)) is None:
-                raise LanguageError(f"line {line.number}: {attribute}={text} is neither on nor off", remedy=f"write {attribute}=on or off")
+                raise LanguageError(
+                    f"line {line.number}: {attribute}={text} is neither on nor off",
+                    remedy=f"write {attribute}=on or off",
+                )
             _settle(_pairs(node, PARAMETERS, attribute), former, text)
             if not is_on and any(is_true(pair.get("value")) for pair in passing(staged.cib, name, attribute)):
                 cleared.append((name, attribute))
@@ -188,7 +204,6 @@ def _lasting(cib: Cib, node: str, name: str) -> list[Element]:
     return [] if element is None else _pairs(element, PARAMETERS, name)
 
 
-# ---- target roles ----------------------------------------------------------------------------------------------------
 # The lists `started` and `stopped` of a document: target roles, changed only where they say something else.
 
 
@@ -202,7 +217,9 @@ def set_roles(configuration: Element, wanted: Resources) -> None:
             raise LanguageError(f"resources.{key}: there is no resource {name}{remedy}")
         if key == "stopped":
             _stop(configuration, found.element)
-        elif holder := next((each.get("id") for each in found.element.iterancestors(*CONTAINERS) if _stops(each)), None):
+        elif holder := next(
+            (each.get("id") for each in found.element.iterancestors(*CONTAINERS) if _stops(each)), None
+        ):
             raise LanguageError(f"resources.started: {name} is in {holder}, which is stopped", remedy=f"start {holder}")
         else:
             _start(configuration, found.element, set(wanted.stopped))

@@ -37,7 +37,6 @@ from .document import Document
 from .operator_state import after_maintenance
 from .settings import not_applied
 
-# ---- the outage ------------------------------------------------------------------------------------------------------
 # What clients would notice of a new configuration: the scheduler's plan for it, with the times that the agents needed last.
 # A service is away from the beginning of its stop to the end of its start; a promotable one from its demotion to its promotion. A clone
 # of which one instance stays untouched is not away, nor is what migrates alive. Nobody misses a fence device.
@@ -107,11 +106,10 @@ def _of(root: etree._Element, now: LocalTime) -> Outage:
         else:
             lost.append(name)
     actions = [in_words(each) for each in node_changes(ws)]
-    actions += [masks.text(f"{each.verb} {each.resource} ({each.details}) {each.reason.strip()}".strip()) for each in changes]
+    actions += [
+        masks.text(f"{each.verb} {each.resource} ({each.details}) {each.reason.strip()}".strip()) for each in changes
+    ]
     return Outage(actions=tuple(actions), away_s=away_s, stops=tuple(stops), lost=tuple(lost), starts=tuple(starts))
-
-
-# ---- the plan --------------------------------------------------------------------------------------------------------
 
 
 ATTEMPTS = 10  # each is lost to somebody who was faster
@@ -210,8 +208,14 @@ class Applying:
             problem = f"the cluster is still at work after {self._limits.wait_s} s"
             raise CommandFailed(Exit.TIMEOUT, f"{problem}; `crm status` shows what it does") from None
         ws = running.look(self._backend, self._call.now())
-        if down := [name for name in (*plan.outage.starts, *plan.outage.away_s) if not running.active(ws, name.partition(":")[0])[0]]:
-            raise CommandFailed(Exit.UNSATISFIED, f"{', '.join(down)} did not start; `quorate explain {down[0]}` says why")
+        if down := [
+            name
+            for name in (*plan.outage.starts, *plan.outage.away_s)
+            if not running.active(ws, name.partition(":")[0])[0]
+        ]:
+            raise CommandFailed(
+                Exit.UNSATISFIED, f"{', '.join(down)} did not start; `quorate explain {down[0]}` says why"
+            )
 
     def _clear(self, node: str, name: str) -> None:
         if self._backend.live:
@@ -219,8 +223,6 @@ class Applying:
             return
         for pair in operator_state.passing(self._backend.cib(), node, name):
             self._backend.change("delete", section="status", xml=etree.tostring(pair, with_tail=False))
-
-    # ---- planning ---------------------------------------------------------------------------------------------------
 
     def _patiently(self, work: Callable[[], _T]) -> _T:
         until = time.clock_gettime(time.CLOCK_BOOTTIME) + self._limits.wait_s
@@ -319,7 +321,10 @@ def _absent_nodes(status: protocol.StatusReply, *, needs_all: bool) -> Iterator[
 def _without_newcomers(result: Cib, present: Cib) -> Cib:
     """A copy of `result` without the new nodes. The scheduler would fence a node of which the status knows nothing. The cluster knows that
     a new one has never run anything."""
-    known = {each.get("uname") for each in (*present.configuration.iterfind("nodes/node"), *present.status.iterchildren("node_state"))}
+    known = {
+        each.get("uname")
+        for each in (*present.configuration.iterfind("nodes/node"), *present.status.iterchildren("node_state"))
+    }
     found = result.copy()
     for node in found.configuration.findall("nodes/node"):
         if node.get("uname") not in known and node.get("type") != "remote":

@@ -72,7 +72,9 @@ class _ApplySession(Session):
         """The difference shows what else has changed."""
 
 
-def change(call: Invocation, document: Document, present: Cib, nodes: Mapping[str, int], *, force: bool) -> ResourceChange:
+def change(
+    call: Invocation, document: Document, present: Cib, nodes: Mapping[str, int], *, force: bool
+) -> ResourceChange:
     """Work out the change of the CIB that a document asks for. `nodes`: the ids of those that the cluster will have; some may not be in the
     configuration yet. Raises CommandFailed."""
     session = _ApplySession(call, present)
@@ -110,7 +112,9 @@ def change(call: Invocation, document: Document, present: Cib, nodes: Mapping[st
 def _add_nodes(staged: StagedCib, nodes: Mapping[str, int]) -> list[Element]:
     """Add the elements of new nodes, so that lines may name them. Otherwise a new node gets its element when it joins."""
     known, holder = staged.node_names(), section(staged.configuration, "nodes")
-    added = [etree.SubElement(holder, "node", id=str(id), uname=name) for name, id in nodes.items() if name not in known]
+    added = [
+        etree.SubElement(holder, "node", id=str(id), uname=name) for name, id in nodes.items() if name not in known
+    ]
     staged.cib.touch()
     return added
 
@@ -138,25 +142,30 @@ def _placed(document: Document, text: str, line: int | None = None) -> str:
     return f"{document.source}, line {line + above}: {text}"
 
 
-# ---- the lines go in -------------------------------------------------------------------------------------------------
-
-
 def _stage(session: _ApplySession, wanted: Resources) -> tuple[tuple[str, str], ...]:
     """Gives the attributes to clear. Raises LanguageError."""
     staged = session.staged
-    lines = [msgspec.structs.replace(line, comments=()) for line in ordered_lines(session, wanted.crm)]  # they are the document's own
-    named = named_objects(lines) | {(each.tag, each.get("id") or "") for line in lines for each in _inside_xml(staged, line)}
+    lines = [
+        msgspec.structs.replace(line, comments=()) for line in ordered_lines(session, wanted.crm)
+    ]  # they are the document's own
+    named = named_objects(lines) | {
+        (each.tag, each.get("id") or "") for line in lines for each in _inside_xml(staged, line)
+    }
     if twice := next((name for _, name in sorted(named) if name in wanted.absent), None):
         raise LanguageError(f"{twice} is defined, and is also in absent", remedy="remove it from one of them")
     with staged.step():
         _remove(staged, wanted, named)
         _release_members(staged, lines, {name for _, name in named})
         put_lines(session, [line for line in lines if line.keyword != "node"], whole=False)
-        cleared = tuple(each for line in lines if line.keyword == "node" for each in put_node(session, line, _parsed(staged, line)))
+        cleared = tuple(
+            each for line in lines if line.keyword == "node" for each in put_node(session, line, _parsed(staged, line))
+        )
         if wanted.prune:
             _prune_options(staged, lines)
     before = {(each.keyword, each.id): each.element for each in objects(staged.original.configuration)}
-    known = [(before[each.keyword, each.id], each.element) for each in staged.objects() if (each.keyword, each.id) in before]
+    known = [
+        (before[each.keyword, each.id], each.element) for each in staged.objects() if (each.keyword, each.id) in before
+    ]
     taken = taken_ids(staged.configuration)
     for old, new in known:
         if new.tag in RESOURCE_TAGS:
@@ -181,7 +190,9 @@ def _inside_xml(staged: StagedCib, line: LoadedLine) -> list[Element]:
 def _remove(staged: StagedCib, wanted: Resources, named: set[tuple[str, str]]) -> None:
     """What a group or a clone holds goes with it, unless the document defines it."""
     there = [each for each in objects(staged.configuration) if each.keyword != "node"]
-    if node := next((name for name in staged.node_names() if name in wanted.absent and all(each.id != name for each in there)), None):
+    if node := next(
+        (name for name in staged.node_names() if name in wanted.absent and all(each.id != name for each in there)), None
+    ):
         raise LanguageError(f"resources.absent: {node} is a node", remedy="leave it out of [[nodes]] to remove it")
     going = [each for each in there if (each.keyword, each.id) not in named and _goes(each, wanted)]
     for each in going:
@@ -193,7 +204,9 @@ def _remove(staged: StagedCib, wanted: Resources, named: set[tuple[str, str]]) -
 
 def _goes(found: Object, wanted: Resources) -> bool:
     """Whether the document removes an object. Properties and defaults are pruned pair by pair."""
-    if found.id in wanted.absent or any(each.get("id") in wanted.absent for each in found.element.iterancestors(*CONTAINERS)):
+    if found.id in wanted.absent or any(
+        each.get("id") in wanted.absent for each in found.element.iterancestors(*CONTAINERS)
+    ):
         return True
     return wanted.prune and found.keyword not in _OPTIONS and not operator_state.is_move(found)
 
@@ -209,7 +222,12 @@ def _release_members(staged: StagedCib, lines: list[LoadedLine], named: set[str]
         for mark in element.iterchildren(MEMBER):
             member = staged.cib.configured(mark.get("id") or "")
             holder = None if member is None else member.getparent()
-            if member is not None and holder is not None and holder.tag in CONTAINERS and holder.get("id") in named - {element.get("id")}:
+            if (
+                member is not None
+                and holder is not None
+                and holder.tag in CONTAINERS
+                and holder.get("id") in named - {element.get("id")}
+            ):
                 section(staged.configuration, "resources").append(detached(member))
     staged.cib.touch()
 
@@ -236,7 +254,6 @@ def is_the_clusters(pair: Element) -> bool:
     return pair.get("name") in WRITTEN_BY_CLUSTER or (pair.get("name"), pair.get("value")) in BORN_WITH
 
 
-# ---- objects that say the same ---------------------------------------------------------------------------------------
 # Whether two elements say the same, so that the one in the cluster can stay as it is.
 # crm, pcs and crm_resource give other ids to the same things, and write them in another order. Neither counts here, nor do comments and
 # empty sets. The order of members, of rules and of several sets of one kind counts.
@@ -277,15 +294,23 @@ def _put_back(old: Element, new: Element) -> None:
 
 def _own_ids(element: Element) -> set[str]:
     """The ids of what is in an object, without its members."""
-    return {id for child in element.iterchildren(etree.Element) if child.tag not in RESOURCE_TAGS for id in taken_ids(child)}
+    return {
+        id for child in element.iterchildren(etree.Element) if child.tag not in RESOURCE_TAGS for id in taken_ids(child)
+    }
 
 
 def _meaning(element: Element, referenced: Container[str]) -> Meaning:
     keeps_id = element.tag in REFERENCES or element.get("id", "") in referenced
-    attributes = tuple(sorted((str(name), str(value)) for name, value in element.attrib.items() if name != "id" or keeps_id))
+    attributes = tuple(
+        sorted((str(name), str(value)) for name, value in element.attrib.items() if name != "id" or keeps_id)
+    )
     children: list[Meaning] = []
     for child in element.iterchildren(etree.Element):
-        found = ("member", (("id", child.get("id", "")),), ()) if child.tag in RESOURCE_TAGS else _meaning(child, referenced)
+        found = (
+            ("member", (("id", child.get("id", "")),), ())
+            if child.tag in RESOURCE_TAGS
+            else _meaning(child, referenced)
+        )
         if found[0] not in _SETS or found[1] or found[2]:
             children.append(found)
     children.sort(key=_place)
@@ -297,9 +322,6 @@ def _place(child: Meaning) -> tuple[str, str, str]:
     tag, attributes, _ = child
     values = dict(attributes) if tag in _UNORDERED else {}
     return tag, values.get("name", ""), f"{values.get('interval')} {values.get('role')}"
-
-
-# ---- checks ----------------------------------------------------------------------------------------------------------
 
 
 def _checked(session: _ApplySession, document: Document, force: bool) -> list[str]:
@@ -330,7 +352,8 @@ def _running_and_removed(staged: StagedCib, now: int, force: bool) -> Iterator[s
     running = [name for name in removed if ws is not None and resources.where(ws, name)]
     if running and not force:
         raise CommandFailed(
-            Exit.UNSAFE, f"it would remove {', '.join(running)} while running; stop that first: crm resource stop {' '.join(running)}"
+            Exit.UNSAFE,
+            f"it would remove {', '.join(running)} while running; stop that first: crm resource stop {' '.join(running)}",
         )
     if running:
         yield f"removed while running: {', '.join(running)}"

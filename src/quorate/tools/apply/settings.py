@@ -34,8 +34,6 @@ from ..setup.check import examine_link
 from . import resources
 from .document import Document
 
-# ---- the cluster -----------------------------------------------------------------------------------------------------
-
 
 def following(present: Agreed, wanted: Settings, here: Collection[str]) -> Agreed | None:
     """The next settings of the cluster. None: the cluster has these settings. `here`: the nodes that run. Raises CommandFailed with what a
@@ -102,7 +100,6 @@ def _not_by_a_document(present: Agreed, agreed: Agreed) -> Iterator[str]:
     yield from _other_watchdog(present.watchdog_ms, agreed.watchdog_ms)
 
 
-# ---- this machine ----------------------------------------------------------------------------------------------------
 # `quorate apply --local`: this machine's quorate.toml from a document.
 # A machine on which quorate has never run gets the whole file. A node of a cluster gets only the keys that are its own, such as
 # directories and `[console]`: the cluster writes the rest. Keys of its own that the document does not name stay as they are.
@@ -135,28 +132,47 @@ class FilePlan(msgspec.Struct, frozen=True, kw_only=True):
 def plan_file(call: Invocation, document: Document, node: str | None, *, force: bool) -> FilePlan:
     """Changes nothing. Raises CommandFailed, SettingsError."""
     if document.settings is None:
-        raise CommandFailed(Exit.CONFIG, f"{document.source} has no settings for this machine; add cluster, [[nodes]] and [[links]]")
+        raise CommandFailed(
+            Exit.CONFIG, f"{document.source} has no settings for this machine; add cluster, [[nodes]] and [[links]]"
+        )
     path = config_path(None)
     present = read_settings(path) if os.path.lexists(path) else None
     old = "" if present is None else text_of_file(path.read_bytes(), str(path))
     if present is not None and present.cluster != document.cluster:
         problem = f"{document.source} is for the cluster {document.cluster}, and {path} for {present.cluster}"
-        raise CommandFailed(Exit.CONFIG, f"{problem}; correct the name, or take this machine out first: quorate leave --forget")
+        raise CommandFailed(
+            Exit.CONFIG, f"{problem}; correct the name, or take this machine out first: quorate leave --forget"
+        )
     if present is not None and _has_run(present):
         text, warnings = _of_member(document, present, old, node), []
     else:
-        text = _with_values(old, {"node": _this_node(document.settings, node, present), **document.values}, gone=_OF_CLUSTER)
+        text = _with_values(
+            old, {"node": _this_node(document.settings, node, present), **document.values}, gone=_OF_CLUSTER
+        )
         warnings = list(_fitting(call, document, Settings.parse(text, str(path)), force))
     if has_masked_url(text) and not has_masked_url(old):
-        raise CommandFailed(Exit.CONFIG, f"a URL in {document.source} has {MASKED} in place of a secret; give the whole URL")
+        raise CommandFailed(
+            Exit.CONFIG, f"a URL in {document.source} has {MASKED} in place of a secret; give the whole URL"
+        )
     settings = Settings.parse(text, str(path))
-    if present is not None and _has_run(present) and (settings.state_dir, settings.key_file) != (present.state_dir, present.key_file):
-        raise CommandFailed(Exit.CONFIG, f"state_dir or key_file is not as in {path}; stop the node, move the files, and edit it there")
+    if (
+        present is not None
+        and _has_run(present)
+        and (settings.state_dir, settings.key_file) != (present.state_dir, present.key_file)
+    ):
+        raise CommandFailed(
+            Exit.CONFIG, f"state_dir or key_file is not as in {path}; stop the node, move the files, and edit it there"
+        )
     is_same = present is not None and values_of(old) == values_of(text)
     machine = NodeSetup(
-        node=settings.node, nodes=tuple(each.name for each in document.settings.nodes), file=str(path), key_file=settings.key_file,
-        has_key=os.path.lexists(settings.key_file), has_joined=_has_joined(settings), is_running=is_running(present or settings),
-    )  # fmt: skip
+        node=settings.node,
+        nodes=tuple(each.name for each in document.settings.nodes),
+        file=str(path),
+        key_file=settings.key_file,
+        has_key=os.path.lexists(settings.key_file),
+        has_joined=_has_joined(settings),
+        is_running=is_running(present or settings),
+    )
     if machine.is_running:
         warnings.append(f"{settings.node} reads the new values at its next start")
     lines = () if is_same else _difference(old, text)
@@ -218,7 +234,9 @@ def _this_node(wanted: Settings, given: str | None, present: Settings | None) ->
     """The name of this machine's node: as it was said, or as before; else by the machine's name, or by its addresses."""
     names = [each.name for each in wanted.nodes]
     if given is not None and given not in names:
-        raise CommandFailed(Exit.CONFIG, f"there is no node {given} in {wanted.source}; the nodes are {', '.join(names)}")
+        raise CommandFailed(
+            Exit.CONFIG, f"there is no node {given} in {wanted.source}; the nodes are {', '.join(names)}"
+        )
     known = (given, present.node if present is not None else None, os.uname().nodename)
     if name := next((each for each in known if each in names), None):
         return name
@@ -233,7 +251,11 @@ def _fitting(call: Invocation, document: Document, settings: Settings, force: bo
     if settings.engine != "heartbeat":
         remedy = "write them with `quorate init --engine corosync`, and start the nodes first"
         raise CommandFailed(Exit.CONFIG, f"a document does not bring Corosync's file and key; {remedy}")
-    problems = [(each, link.name) for link in settings.my_links for each in examine_link(settings, link, lambda _address, _port: False)]
+    problems = [
+        (each, link.name)
+        for link in settings.my_links
+        for each in examine_link(settings, link, lambda _address, _port: False)
+    ]
     texts = [(each.fatal, f"{settings.node}: link {link}: {in_words(each.whole)}") for each, link in problems]
     if not force and (fatal := [text for is_fatal, text in texts if is_fatal]):
         raise CommandFailed(Exit.CONFIG, "\n".join(fatal))
@@ -260,5 +282,9 @@ def _with_values(text: str, values: Raw, gone: tuple[str, ...] = ()) -> str:
 
 def _difference(old: str, new: str) -> tuple[str, ...]:
     before, after = (Masks().text(text).splitlines() for text in (old, new))
-    found = [f"{line[0]} {line[1:]}".rstrip() for line in list(difflib.unified_diff(before, after, lineterm="", n=1))[2:] if line[0] != "@"]
+    found = [
+        f"{line[0]} {line[1:]}".rstrip()
+        for line in list(difflib.unified_diff(before, after, lineterm="", n=1))[2:]
+        if line[0] != "@"
+    ]
     return tuple(found) or ("+ (a value that is not shown)",)

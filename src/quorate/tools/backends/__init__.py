@@ -94,7 +94,11 @@ def _shadow_dirs(call: Invocation) -> tuple[str, ...]:
     except KeyError:
         name, home = call.environ.get("USER", ""), ""
     home = call.environ.get("HOME") or home
-    own = os.path.join(home, ".cib") if name not in _ADMINISTRATORS and home.startswith("/") else _SHADOWS_OF_ADMINISTRATORS
+    own = (
+        os.path.join(home, ".cib")
+        if name not in _ADMINISTRATORS and home.startswith("/")
+        else _SHADOWS_OF_ADMINISTRATORS
+    )
     return (own, _SHADOWS_BEFORE)
 
 

@@ -30,9 +30,15 @@ class LiveBackend:
     live = True
 
     def __init__(
-        self, directory: str, *, client: str, user: str = "", groups: tuple[str, ...] = (), wire: Wire | None = None,
+        self,
+        directory: str,
+        *,
+        client: str,
+        user: str = "",
+        groups: tuple[str, ...] = (),
+        wire: Wire | None = None,
         words: Sequence[str] = (),
-    ) -> None:  # fmt: skip
+    ) -> None:
         """Make the backend for the manager of this node. `groups`: of the user. `words`: what was typed behind the command's name, for the
         history."""
         self._connection: Wire = wire or Connection(directory, client=client, user=user)
@@ -44,7 +50,12 @@ class LiveBackend:
 
     def _common(self) -> dict[str, Any]:
         connection = self._connection
-        return {"serial": connection.next_serial(), "user": connection.user, "groups": self._groups, "client": connection.client}
+        return {
+            "serial": connection.next_serial(),
+            "user": connection.user,
+            "groups": self._groups,
+            "client": connection.client,
+        }
 
     def local_node(self) -> str:
         return self.status(cib=False).node

@@ -64,9 +64,12 @@ class OfflineBackend:
         except FileNotFoundError:
             if self._shadow:
                 raise CommandFailed(
-                    Exit.NOSUCH, f"There is no shadow configuration {self._shadow} (CIB_shadow): {self.path} does not exist"
+                    Exit.NOSUCH,
+                    f"There is no shadow configuration {self._shadow} (CIB_shadow): {self.path} does not exist",
                 ) from None
-            raise CommandFailed(Exit.DISCONNECT, f"There is no configuration file {self.path} (from CIB_file)") from None
+            raise CommandFailed(
+                Exit.DISCONNECT, f"There is no configuration file {self.path} (from CIB_file)"
+            ) from None
 
     def _visible(self) -> Cib:
         """What the user that CIB_user names may read; else all."""
@@ -84,7 +87,9 @@ class OfflineBackend:
         except OSError as error:
             raise CommandFailed(Exit.CONFIG, str(error)) from None
         if len(text) > INPUT_BYTES_MAX:
-            raise CommandFailed(Exit.CONFIG, f"{self.path} is larger than {INPUT_BYTES_MAX // 2**20} MiB when it is unpacked")
+            raise CommandFailed(
+                Exit.CONFIG, f"{self.path} is larger than {INPUT_BYTES_MAX // 2**20} MiB when it is unpacked"
+            )
         return text
 
     def _parse(self, data: bytes) -> Cib:
@@ -108,7 +113,9 @@ class OfflineBackend:
     ) -> bytes | None:
         try:
             document = self._visible()
-            return limited(lambda: query(document, section=section, xpath=xpath, no_children=no_children, pretty=pretty))
+            return limited(
+                lambda: query(document, section=section, xpath=xpath, no_children=no_children, pretty=pretty)
+            )
         except CibError as error:
             raise CommandFailed(Exit.NOSUCH, str(error)) from None
         except ValueError as error:
@@ -126,12 +133,15 @@ class OfflineBackend:
     ) -> None:
         cib = self._document()
         if self.path == STDIN:
-            raise CommandFailed(Exit.CONFIG, "a configuration from standard input (CIB_file=-) is only read; name a file to change it")
+            raise CommandFailed(
+                Exit.CONFIG, "a configuration from standard input (CIB_file=-) is only read; name a file to change it"
+            )
         if self._damaged:
             raise CommandFailed(Exit.CONFIG, f"{self.path}: {self._damaged}; a damaged file is not changed")
         if self._is_packed:
             raise CommandFailed(
-                Exit.CONFIG, f"{self.path} is compressed, and is only read; unpack it to change it: bunzip2 -k {self.path}"
+                Exit.CONFIG,
+                f"{self.path} is compressed, and is only read; unpack it to change it: bunzip2 -k {self.path}",
             )
         written = time.strftime("%a %b %e %H:%M:%S %Y", time.localtime(self._call.wall()))
         outcome = apply(
@@ -163,7 +173,9 @@ class OfflineBackend:
                 file.write(data)
             return
         if os.path.exists(self.path):
-            os.close(private(self.path, os.O_RDONLY))  # refuses another user's link before anything is put beside its target
+            os.close(
+                private(self.path, os.O_RDONLY)
+            )  # refuses another user's link before anything is put beside its target
         spare = f"{os.path.realpath(self.path)}.{os.urandom(4).hex()}.tmp"  # what is left to the user where the power fails in between
         _write_through(spare, "xb", data)
         _write_through(self.path, "r+b" if os.path.exists(self.path) else "wb", data)

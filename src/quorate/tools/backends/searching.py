@@ -37,7 +37,9 @@ def limited(work: Callable[[], T], seconds: float = LIMIT_SECONDS) -> T:
     if errors:
         raise errors[0]
     if not results:
-        raise CommandFailed(Exit.TIMEOUT, f"The search has found nothing within {seconds:g} s; name an element or an id in it")
+        raise CommandFailed(
+            Exit.TIMEOUT, f"The search has found nothing within {seconds:g} s; name an element or an id in it"
+        )
     return results[0]
 
 

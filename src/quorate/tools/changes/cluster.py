@@ -29,7 +29,11 @@ RETURN_SECONDS = 15.0
 _POLL_SECONDS = 0.2
 _RETURNING = ("joining", "graced")
 _PASSING = (courier.NOT_UP.code, courier.WENT_AWAY.code)
-_PASSING_CODES = (Exit.DISCONNECT, Exit.PROTOCOL, Exit.UNAVAILABLE)  # no courier, one that ended meanwhile, one without the others
+_PASSING_CODES = (
+    Exit.DISCONNECT,
+    Exit.PROTOCOL,
+    Exit.UNAVAILABLE,
+)  # no courier, one that ended meanwhile, one without the others
 
 
 class Answers(msgspec.Struct, frozen=True, kw_only=True):
@@ -59,7 +63,10 @@ class ChangedCluster:
     def agreed(self) -> Agreed:
         found = self.reply.agreed
         if found is None:
-            why = self.reply.message or "the nodes have not agreed on their settings yet; `quorate status` shows who is missing"
+            why = (
+                self.reply.message
+                or "the nodes have not agreed on their settings yet; `quorate status` shows who is missing"
+            )
             raise CommandFailed(Exit.TEMPFAIL, why)
         return found
 
@@ -118,13 +125,18 @@ class ChangedCluster:
         if reply.rc:
             raise CommandFailed(reply.rc, reply.message)
         if who_stays((name,), lambda: [each.name for each in self.status().nodes if each.in_view]):
-            raise CommandFailed(Exit.TIMEOUT, f"{name} has not left within {LEAVING_SECONDS:g} s; `crm_mon -1` shows what holds it")
+            raise CommandFailed(
+                Exit.TIMEOUT, f"{name} has not left within {LEAVING_SECONDS:g} s; `crm_mon -1` shows what holds it"
+            )
 
     def await_managers(self) -> None:
         """Wait for the managers that are about to return. A busy node's manager may be absent for a moment. Until it is back, the settings
         cannot be changed."""
         until = time.clock_gettime(time.CLOCK_BOOTTIME) + RETURN_SECONDS
-        while any(each.presence in _RETURNING for each in self.status().nodes) and time.clock_gettime(time.CLOCK_BOOTTIME) < until:
+        while (
+            any(each.presence in _RETURNING for each in self.status().nodes)
+            and time.clock_gettime(time.CLOCK_BOOTTIME) < until
+        ):
             time.sleep(_POLL_SECONDS)
 
 
@@ -144,7 +156,6 @@ def ask_all(environ: Mapping[str, str], work: Fit | Follow, nodes: tuple[str, ..
         time.sleep(_POLL_SECONDS)
 
 
-# ---- tables ----------------------------------------------------------------------------------------------------------
 # What the commands list: rows under their names, or JSON; of the running cluster, else of this node's file.
 
 

@@ -125,7 +125,11 @@ def _keys(present: Settings, engine: str, objections: list[str]) -> tuple[str, .
     """The fingerprints of the keys of the embedded engine, or of Corosync where it is to come. A running Corosync's key needs no
     comparison: with another it hears nobody."""
     if engine == "corosync":
-        return () if present.engine == engine or objections else carried(msgspec.structs.replace(present, engine=engine)).marks
+        return (
+            ()
+            if present.engine == engine or objections
+            else carried(msgspec.structs.replace(present, engine=engine)).marks
+        )
     try:
         return tuple(authkey.fingerprint(key) for key in read_keys(Path(present.key_file)))
     except authkey.AuthKeyError as error:
@@ -138,7 +142,6 @@ def environment_of(settings: Settings) -> dict[str, str]:
     return {**os.environ, "QUORATE_RUN": settings.run_dir}
 
 
-# ---- who holds a port ------------------------------------------------------------------------------------------------
 # Whether a UDP port that was found taken is in a node's way, or taken by this node itself.
 # A link that changes keeps its former socket until all nodes have the new settings, so a port may be the node's own and stand in no file.
 # The kernel lists sockets by inode, and each process its open ones.

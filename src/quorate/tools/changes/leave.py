@@ -43,11 +43,15 @@ def leave(cluster: ChangedCluster, wishes: Wishes, forget: bool) -> int:
     Its services move to other nodes, quorate stops here, and the other nodes delete this node from their list."""
     own = cluster.settings.node
     if not forget:
-        raise CommandFailed(Exit.USAGE, "`quorate stop` leaves until the next start; `quorate leave --forget` leaves for good")
+        raise CommandFailed(
+            Exit.USAGE, "`quorate stop` leaves until the next start; `quorate leave --forget` leaves for good"
+        )
     agreed = change.node_removed(cluster.agreed, own)
     others = [name for name in cluster.here if name != own]
     if not others:
-        raise CommandFailed(Exit.TEMPFAIL, f"no other node is up that could take {own} out of the list; start one first")
+        raise CommandFailed(
+            Exit.TEMPFAIL, f"no other node is up that could take {own} out of the list; start one first"
+        )
     propose(cluster, msgspec.structs.replace(wishes, dry_run=True), agreed)
     _tell_cost(cluster, own, wishes.force)
     if wishes.dry_run or not confirmed(wishes, f"Does {own} leave the cluster for good?"):
@@ -57,7 +61,9 @@ def leave(cluster: ChangedCluster, wishes: Wishes, forget: bool) -> int:
     for path in (cluster.path, Path(cluster.settings.key_file)):
         if path.exists():
             os.replace(path, path.with_name(path.name + _LEFT))
-    click.echo(f"{own} has left. `quorate node list` on {others[0]} shows who stays. {cluster.path} is {cluster.path.name}{_LEFT} here.")
+    click.echo(
+        f"{own} has left. `quorate node list` on {others[0]} shows who stays. {cluster.path} is {cluster.path.name}{_LEFT} here."
+    )
     return Exit.OK
 
 

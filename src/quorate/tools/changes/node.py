@@ -55,9 +55,6 @@ def _rows(config: str | None) -> list[dict[str, object]]:
     ]
 
 
-# ---- add, replace ----------------------------------------------------------------------------------------------------
-
-
 @node.command()
 @click.argument("name")
 @click.argument("addresses", metavar="ADDRESS[,ADDRESS...]")
@@ -132,9 +129,6 @@ def _require(agreed: Agreed, name: str) -> None:
         raise CommandFailed(Exit.NOSUCH, f"there is no node {name}; there are {', '.join(names)}")
 
 
-# ---- remove, rename ---------------------------------------------------------------------------------------------------
-
-
 @node.command()
 @click.argument("name")
 @click.option("--stop", is_flag=True, help="If the node runs, move its services away and stop it first.")
@@ -180,7 +174,9 @@ def rename(cluster: ChangedCluster, wishes: Wishes, former: str, name: str) -> i
     warnings = [f"{each.id}: {in_words(each.what)} is left as it is; see whether the node is meant" for each in others]
     warnings += _owners(agreed, former, name)
     if propose(cluster, wishes, agreed, warnings=warnings):
-        click.echo(f"{former} is {name} from its next start on; give the machine that name, too: hostnamectl set-hostname {name}")
+        click.echo(
+            f"{former} is {name} from its next start on; give the machine that name, too: hostnamectl set-hostname {name}"
+        )
     return Exit.OK
 
 

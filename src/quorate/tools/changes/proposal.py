@@ -42,11 +42,17 @@ def changing(command: Callable[Concatenate[ChangedCluster, Wishes, _P], int]) ->
 
     @click.option("-y", "--yes", is_flag=True, help="Do not ask.")
     @click.option("-n", "--dry-run", is_flag=True, help="Only show what would change.")
-    @click.option("--force", is_flag=True, help="Make the change even if the cluster loses quorum, or if an arbiter does not answer.")
+    @click.option(
+        "--force",
+        is_flag=True,
+        help="Make the change even if the cluster loses quorum, or if an arbiter does not answer.",
+    )
     @config_option
     @functools.wraps(command)
     def run(*arguments: Any, yes: bool, dry_run: bool, force: bool, config: str | None, **given: Any) -> int:  # noqa: ANN401
-        return told(lambda: command(ChangedCluster(config), Wishes(yes=yes, dry_run=dry_run, force=force), *arguments, **given))
+        return told(
+            lambda: command(ChangedCluster(config), Wishes(yes=yes, dry_run=dry_run, force=force), *arguments, **given)
+        )
 
     return run
 
@@ -110,7 +116,8 @@ def examine(cluster: ChangedCluster, agreed: Agreed, *, force: bool, ignore_file
     present = cluster.agreed
     if agreed.engine != present.engine and (away := [name for name in present.names if name not in cluster.here]):
         raise CommandFailed(
-            Exit.UNSAFE, f"{' '.join(away)} is away and would start with {present.engine}, where nobody hears it; start it first"
+            Exit.UNSAFE,
+            f"{' '.join(away)} is away and would start with {present.engine}, where nobody hears it; start it first",
         )
     _check_quorum(present, agreed, cluster.here, force)
     answers = cluster.answers(agreed)
@@ -131,9 +138,6 @@ def check_removable(cluster: ChangedCluster, name: str) -> None:
         raise CommandFailed(Exit.QUORUM, f"{problem}; nothing was done; first start {away}")
 
 
-# ---- what may be against it -----------------------------------------------------------------------------------------
-
-
 def _check_quorum(present: Agreed, agreed: Agreed, here: Sequence[str], force: bool) -> None:
     """Nodes that are new cost nothing: they have no vote before they have come."""
     known = {node.id for node in present.nodes}
@@ -141,7 +145,9 @@ def _check_quorum(present: Agreed, agreed: Agreed, here: Sequence[str], force: b
     staying = {agreed.name_of(node.id) for node in present.nodes if node.name in here} - {None}
     lost = quorum_lost(seated, {name for name in staying if name})
     if lost and not force and not quorum_lost(present, here):
-        raise CommandFailed(Exit.QUORUM, f"{in_words(lost)}, so everything would stop; start the nodes that are away, or use --force")
+        raise CommandFailed(
+            Exit.QUORUM, f"{in_words(lost)}, so everything would stop; start the nodes that are away, or use --force"
+        )
 
 
 def _objections(answers: Answers, present: Agreed | None, engine: str) -> Iterator[str]:
@@ -169,7 +175,9 @@ def _unwise(local: Settings, present: Agreed, agreed: Agreed) -> Iterator[str]:
 def _useless(answers: Answers, agreed: Agreed) -> Iterator[str]:
     """An arbiter whose votes are counted on, and that a node cannot ask."""
     for arbiter in (each for each in agreed.arbiters if each.weight):
-        said = {name: each.arbiters[arbiter.name] for name, each in answers.found.items() if each.arbiters.get(arbiter.name)}
+        said = {
+            name: each.arbiters[arbiter.name] for name, each in answers.found.items() if each.arbiters.get(arbiter.name)
+        }
         if said and len(said) == len(answers.found):
             yield f"arbiter {arbiter.name} is of use to no node: {next(iter(said.values()))}"
         else:

@@ -58,14 +58,22 @@ def _diff(config: str | None) -> int:
     answers = cluster.answers(cluster.agreed)
     differ = False
     for name, each in answers.found.items():
-        what = ("it cannot be used",) if each.file is None else () if each.is_behind else differences(cluster.agreed.bare, each.file)
+        what = (
+            ("it cannot be used",)
+            if each.file is None
+            else ()
+            if each.is_behind
+            else differences(cluster.agreed.bare, each.file)
+        )
         differ |= bool(what)
         for text in what:
             click.echo(f"{name}: {in_words(text)}")
     for name, problem in answers.problems.items():
         click.echo(f"warning: {name}: {problem}", err=True)
     if differ:
-        click.echo("`quorate settings adopt NODE` makes a file the cluster's; `quorate settings discard` writes the files anew.")
+        click.echo(
+            "`quorate settings adopt NODE` makes a file the cluster's; `quorate settings discard` writes the files anew."
+        )
     return Exit.ERROR if differ else Exit.OK
 
 
@@ -84,7 +92,10 @@ def adopt(cluster: ChangedCluster, wishes: Wishes, node: str | None) -> int:
         raise CommandFailed(Exit.CONFIG, "\n".join(f"{name}: {each}" for each in found.objections))
     present = cluster.agreed
     propose(
-        cluster, wishes, msgspec.structs.replace(file, epoch=present.epoch, identity=present.identity), ignore_files=True
+        cluster,
+        wishes,
+        msgspec.structs.replace(file, epoch=present.epoch, identity=present.identity),
+        ignore_files=True,
     )
     return Exit.OK
 
@@ -102,9 +113,6 @@ def discard(cluster: ChangedCluster, wishes: Wishes) -> int:
     cluster.write_files()
     click.echo("Written.")
     return Exit.OK
-
-
-# ---- quorate link: the heartbeat paths -------------------------------------------------------------------------------
 
 
 _KEYS = ("kind", "port", "group", "ttl", "broadcast", "baud")
@@ -188,9 +196,6 @@ def pairs_of(words: Sequence[str]) -> dict[str, str]:
     return found
 
 
-# ---- quorate set, quorate engine: times, votes, rules of quorum, and the group layer ---------------------------------
-
-
 @click.command("set", help=f"Set {', '.join(SETTABLE)}, votes.NODE, or an option of [quorum] on all nodes.")
 @click.argument("values", metavar="NAME=VALUE...", nargs=-1, required=True)
 @changing
@@ -201,7 +206,9 @@ def set_options(cluster: ChangedCluster, wishes: Wishes, values: Sequence[str]) 
 
 @click.command()
 @click.argument("name", type=click.Choice(["heartbeat", "corosync"]))
-@click.option("--files", is_flag=True, help="Only write corosync.conf and a key on this node. You copy them to the other nodes.")
+@click.option(
+    "--files", is_flag=True, help="Only write corosync.conf and a key on this node. You copy them to the other nodes."
+)
 @changing
 def engine(cluster: ChangedCluster, wishes: Wishes, name: str, files: bool) -> int:
     """Change between quorate's own heartbeats and Corosync on all nodes, while services run."""
@@ -212,9 +219,6 @@ def engine(cluster: ChangedCluster, wishes: Wishes, name: str, files: bool) -> i
         return corosync.write(following.over(cluster.settings), None, wishes.force)
     propose(cluster, wishes, following)
     return Exit.OK
-
-
-# ---- quorate arbiter: third parties that are asked when nodes lose sight of each other -------------------------------
 
 
 @click.group()

@@ -17,8 +17,15 @@ from ..failure import CommandFailed, Exit
 from ..invocation import COMMANDS, DAEMONS, Invocation
 
 LONG_RUNNING = (
-    "wait", "restart", "validate", "force-start", "force-stop", "force-check", "force-promote", "force-demote",
-)  # fmt: skip
+    "wait",
+    "restart",
+    "validate",
+    "force-start",
+    "force-stop",
+    "force-check",
+    "force-promote",
+    "force-demote",
+)
 
 
 _WITH_FILES = ("profile", "save-input", "save-output", "save-graph", "save-dotfile", "in-place")  # of crm_simulate
@@ -35,7 +42,9 @@ def module_of(name: str) -> ModuleType:
 def execute(call: Invocation) -> int:
     """Run one command to its end. User mistakes and faults of the cluster become one sentence and Pacemaker's code."""
     code = _execute(call)
-    if call.name != "crm" and (code or call.stdin_is_tty) and (told := in_arguments(call.args)):  # the shell reads them as spaces
+    if (
+        call.name != "crm" and (code or call.stdin_is_tty) and (told := in_arguments(call.args))
+    ):  # the shell reads them as spaces
         call.error(f"{call.name}: {told}")
     return code
 
@@ -97,7 +106,9 @@ def is_long(name: str, args: list[str]) -> bool:
     if name == "cibadmin" and _any_option(args, ("xpath",), "A"):
         return bool(module_of(name).searches_long(args))
     return (
-        name == "crm_simulate" and _any_option(args, ("live-check",), "L") and not _any_option(args, _WITH_FILES, "PIOGDX")
+        name == "crm_simulate"
+        and _any_option(args, ("live-check",), "L")
+        and not _any_option(args, _WITH_FILES, "PIOGDX")
     )
 
 

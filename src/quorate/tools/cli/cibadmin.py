@@ -25,7 +25,6 @@ from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, 
 from .output import Output, run_with_output
 from .times import check_times
 
-# ---- the text of --show-access ---------------------------------------------------------------------------------------
 # What `cibadmin --show-access` prints: the configuration, marked with what a user may read and write.
 # A mark stands where the access changes; what stands inside an element has the element's.
 
@@ -94,9 +93,6 @@ def _in_namespaces(element: etree._Element, permissions: Permissions, above: str
     return made
 
 
-# ---- the command -----------------------------------------------------------------------------------------------------
-
-
 _COMMAND, _DATA, _MORE = "Commands", "Data", "Additional Options"
 TABLE = OptionTable(
     "cibadmin",
@@ -142,7 +138,11 @@ TABLE = OptionTable(
         opt("s sync-call", "Wait for call to complete before returning", group=_MORE),
         opt("l local", "Command takes effect locally (should be used only for queries)", group=_MORE),
         opt("c allow-create", "Allow target of --modify/-M to be created if it does not exist", group=_MORE),
-        opt("score", "Accepted for compatibility: values like name++ and name+=N always add (with --modify)", group=_MORE),
+        opt(
+            "score",
+            "Accepted for compatibility: values like name++ and name+=N always add (with --modify)",
+            group=_MORE,
+        ),
         opt("n no-children", "When querying an object, do not include its children in the result", group=_MORE),
         opt(
             "N node host", "Send command to the specified host (every node gives the same answer)", "VALUE", group=_MORE

@@ -84,14 +84,14 @@ class _Session:
         self.resource = resource
         self.parameter = parameter
         self.backend: Backend | None = None if without_cib else open_backend(call)
-        if (problem := problem_of(Secret(resource=resource, parameter=parameter, value=None, changed_at=0))) is not None:
+        if (
+            problem := problem_of(Secret(resource=resource, parameter=parameter, value=None, changed_at=0))
+        ) is not None:
             raise CommandFailed(Exit.USAGE, in_words(problem))
 
     def close(self) -> None:
         if self.backend is not None:
             self.backend.close()
-
-    # ---- the CIB -----------------------------------------------------------------------------------------------------
 
     def _in_cib(self) -> str | None:
         """What stands there now. CommandFailed(105) when there is no such resource."""
@@ -108,8 +108,6 @@ class _Session:
         assert self.backend is not None
         parameters.set_parameter(self.backend, self.resource, self.parameter, value, kind=resources.INSTANCE)
 
-    # ---- the files ---------------------------------------------------------------------------------------------------
-
     def local(self) -> str:
         """The value that this node has, checked. CommandFailed(105) when there is none, (104) when it is damaged."""
         node = _this_node(self.call)
@@ -125,8 +123,6 @@ class _Session:
         if (problem := problem_of(secret)) is not None:
             raise CommandFailed(Exit.DATAERR, in_words(problem))
         return _spread(self.call, [secret])
-
-    # ---- verbs -------------------------------------------------------------------------------------------------------
 
     def set(self, value: str) -> int:
         now = self._in_cib() if self.backend is not None else MARK
@@ -175,7 +171,9 @@ def _sync(call: Invocation) -> int:
     if answer.problem:
         raise CommandFailed(Exit.ERROR, answer.problem)
     mine = decode_msgpack(answer.data, list[Secret])
-    of_resources = [secret for secret in mine if ":" not in secret.resource]  # the cluster's own have a rule of their own
+    of_resources = [
+        secret for secret in mine if ":" not in secret.resource
+    ]  # the cluster's own have a rule of their own
     return _spread(call, of_resources)
 
 

@@ -32,7 +32,9 @@ _NOT_OURS = "DdsTtCp"
 def main(call: Invocation) -> int:
     settings = group_facts.own_settings(call.environ)
     if settings is None:
-        return group_facts.hand_over(call, watches=any(arg[:1] == "-" and {"t", "T"} & set(arg[1:]) for arg in call.args))
+        return group_facts.hand_over(
+            call, watches=any(arg[:1] == "-" and {"t", "T"} & set(arg[1:]) for arg in call.args)
+        )
     try:
         given, words = getopt.gnu_getopt(call.args, "hgsdDtTbqm:p:C:")
     except getopt.GetoptError as error:

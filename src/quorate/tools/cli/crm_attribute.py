@@ -71,7 +71,11 @@ TABLE = OptionTable(
             "SECTION",
             group=_MORE,
         ),
-        opt("score", "Accepted for compatibility: a VALUE of 'value++' or 'value+=N' always adds to the old one", group=_MORE),
+        opt(
+            "score",
+            "Accepted for compatibility: a VALUE of 'value++' or 'value+=N' always adds to the old one",
+            group=_MORE,
+        ),
         opt("z utilization", "Set an utilization attribute for the node.", group=_MORE),
         opt("a all", "With --list-options: also list advanced and deprecated options", group=_MORE),
         opt("Q", "Old name of -q", group=_MORE, hidden=True),
@@ -92,8 +96,15 @@ def main(call: Invocation, parsed: Parsed, output: Output) -> int:
         return option_lists.show(output, listed, everything="all" in parsed)
     selection = _selection(call, parsed)
     command = parsed.last_of("query", "update", "delete")
-    if command is not None and command[0] != "query" and selection.pattern is not None and selection.section not in ("nodes", "status"):
-        raise CommandFailed(Exit.USAGE, "Error: pattern can only be used with query, or to update or delete node attributes")
+    if (
+        command is not None
+        and command[0] != "query"
+        and selection.pattern is not None
+        and selection.section not in ("nodes", "status")
+    ):
+        raise CommandFailed(
+            Exit.USAGE, "Error: pattern can only be used with query, or to update or delete node attributes"
+        )
     if command is not None and command[0] == "delete" and not selection.name and not selection.pattern:
         raise CommandFailed(Exit.USAGE, "Error: must specify attribute name or pattern to delete")
     with closing(open_backend(call)) as backend:
@@ -121,7 +132,9 @@ def _tell_odd_option(call: Invocation, backend: Backend, name: str, value: str, 
         return
     report = check_cluster_option(name, value)
     if report is not None:
-        call.error(f"warning: {report.message}" + (f"; {in_words(report.remedy)}" if report.severity is Severity.ERROR else ""))
+        call.error(
+            f"warning: {report.message}" + (f"; {in_words(report.remedy)}" if report.severity is Severity.ERROR else "")
+        )
     if (half := half_read_value(CLUSTER, name, value)) is not None:
         call.error(f"warning: {in_words(half)}")
     if name in CLUSTER and len(CLUSTER[name].names) > 1:

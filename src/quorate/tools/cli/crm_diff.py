@@ -77,11 +77,15 @@ def _bytes(call: Invocation, parsed: Parsed, option: str) -> bytes:
     if name is None:
         if "stdin" in parsed:
             return call.read_input()
-        raise CommandFailed(Exit.DATAERR, f"Could not parse the {_WHICH[option]}: give it with --{option} or --{option}-string")
+        raise CommandFailed(
+            Exit.DATAERR, f"Could not parse the {_WHICH[option]}: give it with --{option} or --{option}-string"
+        )
     try:
         return call.read_file(name)
     except OSError as error:
-        raise CommandFailed(Exit.DATAERR, f"Could not parse the {_WHICH[option]}: {name}: {error.strerror or error}") from None
+        raise CommandFailed(
+            Exit.DATAERR, f"Could not parse the {_WHICH[option]}: {name}: {error.strerror or error}"
+        ) from None
 
 
 def _read(call: Invocation, parsed: Parsed, option: str, problem: str) -> Cib:

@@ -55,7 +55,9 @@ def _codes(words: list[str]) -> list[int]:
     for word in words:
         digits = word.removeprefix("-")
         if not (digits.isascii() and digits.isdecimal() and len(digits) < 10):
-            raise CommandFailed(Exit.USAGE, f"'{word}' is not an error code: it must be a whole number of up to 9 digits")
+            raise CommandFailed(
+                Exit.USAGE, f"'{word}' is not an error code: it must be a whole number of up to 9 digits"
+            )
         found.append(int(word))
     return found
 
@@ -108,27 +110,57 @@ _OWN = (
 )
 # The older numbers by the names above; there is no 211.
 _OLDER = {
-    202: "no_quorum", 203: "schema_validation", 204: "transform_failed", 205: "old_data", 206: "diff_failed", 207: "diff_resync",
-    208: "cib_modified", 209: "cib_backup", 210: "cib_save", 212: "cib_corrupt", 213: "multiple", 214: "node_unknown", 215: "already",
-    216: "bad_nvpair", 217: "unknown_format",
-}  # fmt: skip
+    202: "no_quorum",
+    203: "schema_validation",
+    204: "transform_failed",
+    205: "old_data",
+    206: "diff_failed",
+    207: "diff_resync",
+    208: "cib_modified",
+    209: "cib_backup",
+    210: "cib_save",
+    212: "cib_corrupt",
+    213: "multiple",
+    214: "node_unknown",
+    215: "already",
+    216: "bad_nvpair",
+    217: "unknown_format",
+}
 # Error numbers of the system that Pacemaker has no name for; its list leaves them out.
-_NAMELESS = frozenset({
-    "ELNRNG", "ENOCSI", "ENOANO", "EBFONT", "EADV", "ESRMNT", "EDOTDOT", "ETOOMANYREFS", "ENOTNAM", "ENAVAIL", "EOWNERDEAD",
-    "ENOTRECOVERABLE", "ERFKILL", "EHWPOISON",
-})  # fmt: skip
+_NAMELESS = frozenset(
+    {
+        "ELNRNG",
+        "ENOCSI",
+        "ENOANO",
+        "EBFONT",
+        "EADV",
+        "ESRMNT",
+        "EDOTDOT",
+        "ETOOMANYREFS",
+        "ENOTNAM",
+        "ENAVAIL",
+        "EOWNERDEAD",
+        "ENOTRECOVERABLE",
+        "ERFKILL",
+        "EHWPOISON",
+    }
+)
 
 _Meanings = dict[int, tuple[str, str]]
 
 
 def _system() -> _Meanings:
     names = {**errno.errorcode, errno.EOPNOTSUPP: "EOPNOTSUPP"}
-    return {0: ("pcmk_rc_ok", "OK")} | {code: (name, os.strerror(code)) for code, name in names.items() if name not in _NAMELESS}
+    return {0: ("pcmk_rc_ok", "OK")} | {
+        code: (name, os.strerror(code)) for code, name in names.items() if name not in _NAMELESS
+    }
 
 
 def _older() -> _Meanings:
     texts = dict(_OWN)
-    return {201: ("pcmk_err_generic", texts["error"])} | {code: (f"pcmk_err_{name}", texts[name]) for code, name in _OLDER.items()}
+    return {201: ("pcmk_err_generic", texts["error"])} | {
+        code: (f"pcmk_err_{name}", texts[name]) for code, name in _OLDER.items()
+    }
 
 
 _EXIT: _Meanings = {code: (exit_name(code), text) for code, text in EXIT_DESCRIPTIONS.items()}

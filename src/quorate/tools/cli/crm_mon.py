@@ -26,7 +26,6 @@ from ..terminal import ALARM, BOLD, GREEN, RED, YELLOW, paint, rule
 from .output import Redirected, finish_result, new_result, serialize
 from .times import check_times
 
-# ---- colours ---------------------------------------------------------------------------------------------------------
 # Which lines of a status have which colour: red is what does not work, yellow what people have switched off or what is under way.
 
 
@@ -53,9 +52,6 @@ _COLOUR_RULES = (
     rule(rf"^ *\* (Stopped{_PLACES})", RED),
     rule(rf"^ *\* ((?:Started|Promoted|Unpromoted){_PLACES})", GREEN),
 )
-
-
-# ---- the command -----------------------------------------------------------------------------------------------------
 
 
 _OUTPUT, _DISPLAY, _MORE, _OLD = "Output Options", "Display Options", "Additional Options", "Deprecated Options"

@@ -30,7 +30,6 @@ from ..report.material import MASKED_NAMES, masked_names, timeline
 from ..when import parse_time
 from . import execute
 
-# ---- the archive -----------------------------------------------------------------------------------------------------
 # A report as files: what each node sent, all logs in one time line, what stands out, and where to look first.
 
 
@@ -130,9 +129,6 @@ def write_archive(path: str, files: Files, at: int) -> None:
             archive.addfile(entry, io.BytesIO(data))
 
 
-# ---- the command -----------------------------------------------------------------------------------------------------
-
-
 SECONDS = 120.0
 TABLE = OptionTable(
     "crm_report",
@@ -184,9 +180,12 @@ def main(call: Invocation, parsed: Parsed) -> int:
         raise CommandFailed(Exit.USAGE, "the end lies before the beginning")
     path = _destination(call, parsed, now)
     asked = courier.Collect(
-        since=since, until=until, masks=tuple(parsed.all("p")), logs=tuple(parsed.all("logfile")),
+        since=since,
+        until=until,
+        masks=tuple(parsed.all("p")),
+        logs=tuple(parsed.all("logfile")),
         parts=_WITHOUT_LOGS if "M" in parsed else (),
-    )  # fmt: skip
+    )
     nodes, problems, made_on = _gather(call, parsed, asked)
     files = assemble(nodes, problems, since=since, until=until, made_on=made_on, patterns=parsed.all("L"))
     if path.endswith(".tar.bz2"):

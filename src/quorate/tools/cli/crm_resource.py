@@ -54,9 +54,12 @@ _AGENT = ("class", "provider", "agent")  # a resource that is described on the c
 WAIT_MS = 3_600_000
 # Spellings of old articles that Pacemaker rejects today; they work, and today's is named.
 _OLD = {
-    "--un-move": "--clear", "--unmove": "--clear", "--un-migrate": "--clear", "--unmigrate": "--clear",
+    "--un-move": "--clear",
+    "--unmove": "--clear",
+    "--un-migrate": "--clear",
+    "--unmigrate": "--clear",
     "--property-value": "--parameter-value",
-}  # fmt: skip
+}
 
 
 @with_options(TABLE)
@@ -83,7 +86,9 @@ def _run(call: Invocation, parsed: Parsed, output: Output) -> int:
         if name:
             raise CommandFailed(Exit.USAGE, "--resource cannot be used with --class, --agent, and --provider")
         if kind not in ("validate", *TASKS):
-            raise CommandFailed(Exit.USAGE, "--class, --agent, and --provider can only be used with --validate and --force-*")
+            raise CommandFailed(
+                Exit.USAGE, "--class, --agent, and --provider can only be used with --validate and --force-*"
+            )
     if kind == "clear" and not name and "expired" in parsed:
         return resource_changes.clear_expired(call, output, parsed.get("node"))
     if not name and kind not in _NO_RESOURCE:
@@ -108,8 +113,6 @@ def _run(call: Invocation, parsed: Parsed, output: Output) -> int:
         raise
     finally:
         backend.close()
-
-# ---- in the running cluster ------------------------------------------------------------------------------------------------
 
 
 def _interval_ms(context: Context) -> int | None:
@@ -231,7 +234,11 @@ def _restart(context: Context) -> int:
 def _restart_on_node(context: Context, ws: WorkingSet, clone: Resource, node: str) -> int:
     made = constraints.ban(context.backend, ws, clone, node)
     try:
-        _await(context, lambda now, _: all(here.name != node for here in resources.where(now, clone.id)), f"stopped on {node}")
+        _await(
+            context,
+            lambda now, _: all(here.name != node for here in resources.where(now, clone.id)),
+            f"stopped on {node}",
+        )
     finally:
         constraints.clear(context.backend, ws, made.resource, node=node)
     _await(context, lambda now, is_idle: resources.is_back(now, ws, clone.id, is_idle=is_idle), "started again")
@@ -268,12 +275,16 @@ _HANDLERS: dict[str, Callable[[Context], int]] = {
     "list-raw": lambda c: resource_lists.show_raw(c.output, c.look()),
     "list-cts": lambda c: resource_lists.show_cts(c.output, c.look_where()),
     "list-operations": lambda c: resource_lists.show_operations(c.output, c.look_where(), c.name, c.node, active=True),
-    "list-all-operations": lambda c: resource_lists.show_operations(c.output, c.look_where(), c.name, c.node, active=False),
+    "list-all-operations": lambda c: resource_lists.show_operations(
+        c.output, c.look_where(), c.name, c.node, active=False
+    ),
     "query-xml": lambda c: resource_lists.show_xml(c.output, c.look(), c.backend, c.name, raw=False),
     "query-xml-raw": lambda c: resource_lists.show_xml(c.output, c.look(), c.backend, c.name, raw=True),
     "get-parameter": lambda c: resource_lists.show_parameter(c.output, c.look_at(), c.name, c.value, c.kind),
     "get-property": lambda c: resource_lists.show_property(c.output, c.look_at(), c.name, c.value),
-    "locate": lambda c: resource_lists.show_locations(c.output, c.look_where_it_is(), c.name, quiet="quiet" in c.parsed),
+    "locate": lambda c: resource_lists.show_locations(
+        c.output, c.look_where_it_is(), c.name, quiet="quiet" in c.parsed
+    ),
     "constraints": lambda c: resource_lists.show_constraints(
         c.output, c.look(), c.name, recursive="recursive" in c.parsed, force="force" in c.parsed
     ),

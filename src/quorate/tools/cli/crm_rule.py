@@ -103,7 +103,11 @@ def check(root: etree._Element, id: str, now: LocalTime) -> tuple[int, str]:
     operation = date.get("operation") or "in_range"
     holds = evaluate_rule(rule, RuleInput(now=now))
     try:
-        side = _side_of_spec(date, now) if operation == "date_spec" else _side(operation, date_limits(date, now, now.zone), now)
+        side = (
+            _side_of_spec(date, now)
+            if operation == "date_spec"
+            else _side(operation, date_limits(date, now, now.zone), now)
+        )
     except ValueError:  # such a rule never holds
         side = 0
     if holds:

@@ -235,7 +235,9 @@ def _delete(call: Invocation, parsed: Parsed, output: Output, name: str, path: s
     if call.environ.get("PS1") == _prompt(name):
         _instruct(output, "Press Ctrl+D to exit the crm_shadow shell")
     else:
-        line = "Remember to unset the CIB_shadow variable by entering the following into your shell:\n\tunset CIB_shadow"
+        line = (
+            "Remember to unset the CIB_shadow variable by entering the following into your shell:\n\tunset CIB_shadow"
+        )
         _instruct(output, line)
     return 0
 
@@ -258,7 +260,6 @@ def _commit(call: Invocation, parsed: Parsed, output: Output, name: str, path: s
     return 0
 
 
-# ---- a patch set as text ---------------------------------------------------------------------------------------------
 # A patch set as lines for people, in the form that Pacemaker's commands print: `++` created, `--` removed, `+` set, `+~` moved.
 
 
@@ -302,7 +303,11 @@ def _created(path: str, change: etree._Element) -> Iterator[str]:
 
 def _modified(path: str, change: etree._Element) -> Iterator[str]:
     attributes = change.findall("change-list/change-attr")
-    new = [f"@{each.get('name')}={one_line(each.get('value', ''))}" for each in attributes if each.get("operation") == "set"]
+    new = [
+        f"@{each.get('name')}={one_line(each.get('value', ''))}"
+        for each in attributes
+        if each.get("operation") == "set"
+    ]
     gone = [f"@{each.get('name')}" for each in attributes if each.get("operation") == "unset"]
     if new:
         yield f"+  {path}:  {', '.join(new)}"

@@ -31,44 +31,68 @@ from ..simulate.injection import inject, parse_failure
 from .output import Output, run_with_output
 
 _RUN, _FORCE, _SHOW, _DATA = "Operations", "Synthetic cluster events", "Artifact options", "Data sources"
-TABLE = OptionTable("crm_simulate", "Simulate a Pacemaker cluster's response to events", (
-    *OUTPUT_OPTIONS,
-    opt("R run", "Process the supplied input and show what actions the cluster will take in response", group=_RUN),
-    opt("S simulate", "Like --run, but also simulate taking those actions and show the resulting new status", group=_RUN),
-    opt("X in-place", "Like --simulate, but also store the results back to the input file", group=_RUN),
-    opt("A show-attrs", "Show node attributes", group=_RUN),
-    opt("c show-failcounts", "Show resource fail counts", group=_RUN),
-    opt("s show-scores", "Show assignment scores", group=_RUN),
-    opt("U show-utilization", "Show utilization information", group=_RUN),
-    opt("P profile", "Process all the XML files in the named directory to create profiling data", "DIR", group=_RUN),
-    opt("N repeat", "With --profile, repeat each test N times and print timings", "N", group=_RUN),
-    opt("j pending", "Display pending state if record-pending is enabled", group=_RUN, hidden=True),
-    opt("u node-up", "Simulate bringing a node online", "NODE", group=_FORCE),
-    opt("d node-down", "Simulate taking a node offline", "NODE", group=_FORCE),
-    opt("f node-fail", "Simulate a node failing", "NODE", group=_FORCE),
-    opt("i op-inject", "Generate a failure for the cluster to react to in the simulation: "
-        "RESOURCE_TASK_INTERVALMS@NODE=RC", "OPSPEC", group=_FORCE),
-    opt("F op-fail", "If the specified task occurs during the simulation, have it fail with return code RC: "
-        "RESOURCE_TASK_INTERVALMS@NODE=RC", "OPSPEC", group=_FORCE),
-    opt("t set-datetime", "Set date/time (ISO 8601 format)", "DATETIME", group=_FORCE),
-    opt("q quorum", "Set to '1' (or 'true') to indicate cluster has quorum", "QUORUM", group=_FORCE),
-    opt("w watchdog", "Set to '1' (or 'true') to indicate cluster has an active watchdog device", "DEVICE", group=_FORCE),
-    opt("g ticket-grant", "Simulate granting a ticket", "TICKET", group=_FORCE),
-    opt("r ticket-revoke", "Simulate revoking a ticket", "TICKET", group=_FORCE),
-    opt("b ticket-standby", "Simulate making a ticket standby", "TICKET", group=_FORCE),
-    opt("e ticket-activate", "Simulate activating a ticket", "TICKET", group=_FORCE),
-    opt("I save-input", "Save the input configuration to the named file", "FILE", group=_SHOW),
-    opt("O save-output", "Save the output configuration to the named file", "FILE", group=_SHOW),
-    opt("G save-graph", "Save the transition graph (XML format) to the named file", "FILE", group=_SHOW),
-    opt("D save-dotfile", "Save the transition graph (DOT format) to the named file", "FILE", group=_SHOW),
-    opt("a all-actions", "Display all possible actions in DOT graph", group=_SHOW),
-    opt("L live-check", "Connect to CIB manager and use the current CIB contents as input", group=_DATA),
-    opt("x xml-file", "Retrieve XML from the named file", "FILE", group=_DATA),
-    opt("p xml-pipe", "Retrieve XML from stdin", group=_DATA),
-    opt("Q quiet", "Display only essential output", group=_DATA),
-    opt("json", "Display the decisions as JSON", group=_DATA),
-    *APPLICATION_OPTIONS,
-))
+TABLE = OptionTable(
+    "crm_simulate",
+    "Simulate a Pacemaker cluster's response to events",
+    (
+        *OUTPUT_OPTIONS,
+        opt("R run", "Process the supplied input and show what actions the cluster will take in response", group=_RUN),
+        opt(
+            "S simulate",
+            "Like --run, but also simulate taking those actions and show the resulting new status",
+            group=_RUN,
+        ),
+        opt("X in-place", "Like --simulate, but also store the results back to the input file", group=_RUN),
+        opt("A show-attrs", "Show node attributes", group=_RUN),
+        opt("c show-failcounts", "Show resource fail counts", group=_RUN),
+        opt("s show-scores", "Show assignment scores", group=_RUN),
+        opt("U show-utilization", "Show utilization information", group=_RUN),
+        opt(
+            "P profile", "Process all the XML files in the named directory to create profiling data", "DIR", group=_RUN
+        ),
+        opt("N repeat", "With --profile, repeat each test N times and print timings", "N", group=_RUN),
+        opt("j pending", "Display pending state if record-pending is enabled", group=_RUN, hidden=True),
+        opt("u node-up", "Simulate bringing a node online", "NODE", group=_FORCE),
+        opt("d node-down", "Simulate taking a node offline", "NODE", group=_FORCE),
+        opt("f node-fail", "Simulate a node failing", "NODE", group=_FORCE),
+        opt(
+            "i op-inject",
+            "Generate a failure for the cluster to react to in the simulation: RESOURCE_TASK_INTERVALMS@NODE=RC",
+            "OPSPEC",
+            group=_FORCE,
+        ),
+        opt(
+            "F op-fail",
+            "If the specified task occurs during the simulation, have it fail with return code RC: "
+            "RESOURCE_TASK_INTERVALMS@NODE=RC",
+            "OPSPEC",
+            group=_FORCE,
+        ),
+        opt("t set-datetime", "Set date/time (ISO 8601 format)", "DATETIME", group=_FORCE),
+        opt("q quorum", "Set to '1' (or 'true') to indicate cluster has quorum", "QUORUM", group=_FORCE),
+        opt(
+            "w watchdog",
+            "Set to '1' (or 'true') to indicate cluster has an active watchdog device",
+            "DEVICE",
+            group=_FORCE,
+        ),
+        opt("g ticket-grant", "Simulate granting a ticket", "TICKET", group=_FORCE),
+        opt("r ticket-revoke", "Simulate revoking a ticket", "TICKET", group=_FORCE),
+        opt("b ticket-standby", "Simulate making a ticket standby", "TICKET", group=_FORCE),
+        opt("e ticket-activate", "Simulate activating a ticket", "TICKET", group=_FORCE),
+        opt("I save-input", "Save the input configuration to the named file", "FILE", group=_SHOW),
+        opt("O save-output", "Save the output configuration to the named file", "FILE", group=_SHOW),
+        opt("G save-graph", "Save the transition graph (XML format) to the named file", "FILE", group=_SHOW),
+        opt("D save-dotfile", "Save the transition graph (DOT format) to the named file", "FILE", group=_SHOW),
+        opt("a all-actions", "Display all possible actions in DOT graph", group=_SHOW),
+        opt("L live-check", "Connect to CIB manager and use the current CIB contents as input", group=_DATA),
+        opt("x xml-file", "Retrieve XML from the named file", "FILE", group=_DATA),
+        opt("p xml-pipe", "Retrieve XML from stdin", group=_DATA),
+        opt("Q quiet", "Display only essential output", group=_DATA),
+        opt("json", "Display the decisions as JSON", group=_DATA),
+        *APPLICATION_OPTIONS,
+    ),
+)
 SHOWN_MAX = 10
 _WANTS = ("run", "show-scores", "show-utilization", "save-graph", "save-dotfile", "save-output", "json")
 
@@ -141,7 +165,11 @@ def _check(root: etree._Element, name: str) -> None:
     errors = [str(report) for report in validate(Cib(root)) if report.severity is Severity.ERROR]
     if errors:
         told = "\n".join(f"  {text}" for text in errors[:SHOWN_MAX])
-        more = f"\n  and {len(errors) - SHOWN_MAX} more (crm_verify -V -x {name} tells all)" if len(errors) > SHOWN_MAX else ""
+        more = (
+            f"\n  and {len(errors) - SHOWN_MAX} more (crm_verify -V -x {name} tells all)"
+            if len(errors) > SHOWN_MAX
+            else ""
+        )
         raise CommandFailed(Exit.CONFIG, f"{name} does not validate:\n{told}{more}")
 
 
@@ -162,8 +190,10 @@ def _time(call: Invocation, parsed: Parsed, root: etree._Element) -> tuple[Local
 def _run(session: _Session) -> int:
     parsed, call, root = session.parsed, session.call, session.root
     if root.get("validate-with") == "none" and session.shows:
-        call.error('Schema validation of configuration is disabled (support for validate-with set to "none" is deprecated '
-                   "and will be removed in a future release)")
+        call.error(
+            'Schema validation of configuration is disabled (support for validate-with set to "none" is deprecated '
+            "and will be removed in a future release)"
+        )
     if session.notice:
         session.say(session.notice)
     if session.shows:
@@ -239,15 +269,16 @@ def _simulate(session: _Session, done: Schedule, shown: bool) -> int:
     return Exit.OK
 
 
-# ---- what is shown ----------------------------------------------------------------------------------------------
-
-
 def _status(session: _Session, ws: WorkingSet, title: str) -> None:
     from ..simulate import status as simulate_status  # late: with --quiet it would be a fifth of the run
 
     current = title.startswith("Current")
     wanted = {"attributes": "show-attrs", "failcounts": "show-failcounts"}
-    sections = {"nodes", "resources", *(name for name, option in wanted.items() if current and option in session.parsed)}
+    sections = {
+        "nodes",
+        "resources",
+        *(name for name, option in wanted.items() if current and option in session.parsed),
+    }
     if session.document is not None:
         tag = "cluster_status" if current else "revised_cluster_status"
         simulate_status.add_elements(session.document, ws, session.now, sections, tag)
@@ -275,13 +306,26 @@ def as_json(done: Schedule) -> dict[str, object]:
     assert ws is not None
     return {
         "actions": [
-            {"id": action.id, "kind": action.kind.value, "operation": action.operation, "key": action.key,
-             "node": action.node, "resource": action.resource, "inputs": list(synapse.inputs)}
-            for synapse in done.graph.synapses for action in synapse.actions
+            {
+                "id": action.id,
+                "kind": action.kind.value,
+                "operation": action.operation,
+                "key": action.key,
+                "node": action.node,
+                "resource": action.resource,
+                "inputs": list(synapse.inputs),
+            }
+            for synapse in done.graph.synapses
+            for action in synapse.actions
         ],
         "nodes": [in_words(each) for each in simulate_summary.node_changes(ws)],
         "resources": [
-            {"verb": change.verb, "resource": change.resource, "details": change.details, "reason": change.reason.strip()}
+            {
+                "verb": change.verb,
+                "resource": change.resource,
+                "details": change.details,
+                "reason": change.reason.strip(),
+            }
             for change in simulate_summary.resource_changes(ws)
         ],
         "scores": done.scores,
@@ -311,5 +355,7 @@ def _profile(call: Invocation, parsed: Parsed) -> int:
         began = time.process_time()
         for _ in range(int(text)):
             schedule(root, call.now())
-        call.print(f"  * Testing {os.path.join(parsed.text('profile'), name)} ... {time.process_time() - began:.2f} secs")
+        call.print(
+            f"  * Testing {os.path.join(parsed.text('profile'), name)} ... {time.process_time() - began:.2f} secs"
+        )
     return Exit.OK

@@ -72,7 +72,9 @@ def main(call: Invocation, parsed: Parsed, output: Output) -> int:
     if not kind and not is_order:
         raise CommandFailed(Exit.USAGE, "Must supply a command")
     if kind and is_order:
-        raise CommandFailed(Exit.USAGE, f"--{kind} changes or shows a ticket by itself; give the other orders in a call of their own")
+        raise CommandFailed(
+            Exit.USAGE, f"--{kind} changes or shows a ticket by itself; give the other orders in a call of their own"
+        )
     ticket = parsed.get("ticket")
     with closing(open_backend(call)) as backend:
         if kind in ("info", "details", "raw"):
@@ -233,7 +235,9 @@ def _change(output: Output, parsed: Parsed, backend: Backend, ticket: str, order
             "If you really want to do this, know what you are doing, use --force",
         )
     if "force" not in parsed and "granted" in order.values:
-        raise CommandFailed(Exit.INSUFFICIENT_PRIV, "Ticket modification not allowed: granting and revoking need --force")
+        raise CommandFailed(
+            Exit.INSUFFICIENT_PRIV, "Ticket modification not allowed: granting and revoking need --force"
+        )
     if "force" not in parsed and "granted" in order.deleted:
         raise CommandFailed(Exit.INSUFFICIENT_PRIV, _revoking(ticket))
     _change_ticket(backend, ticket, order.values, order.deleted, output.call.wall())
@@ -247,7 +251,6 @@ def _revoking(ticket: str) -> str:
     )
 
 
-# ---- tickets in the CIB ----------------------------------------------------------------------------------------------
 # The state of each ticket stands in the status section.
 
 
@@ -274,7 +277,9 @@ def _ticket_constraints(backend: Backend, ticket: str | None) -> list[etree._Ele
     return [e for e in root.iterchildren("rsc_ticket") if ticket is None or e.get("ticket") == ticket]
 
 
-def _change_ticket(backend: Backend, ticket: str, values: Mapping[str, str], deleted: Sequence[str], now: float) -> None:
+def _change_ticket(
+    backend: Backend, ticket: str, values: Mapping[str, str], deleted: Sequence[str], now: float
+) -> None:
     """All at once: a ticket is never granted with the term of the former grant. Also notes when it was granted last."""
     before = _ticket_state(backend, ticket)
     if before is None and not values:
@@ -287,7 +292,9 @@ def _change_ticket(backend: Backend, ticket: str, values: Mapping[str, str], del
         for key, value in before.attrib.items():
             if key not in deleted and key not in wanted:
                 element.set(key, value)
-        backend.change("replace", xpath=f"/cib/status/tickets/ticket_state[@id={_quoted(ticket)}]", xml=etree.tostring(element))
+        backend.change(
+            "replace", xpath=f"/cib/status/tickets/ticket_state[@id={_quoted(ticket)}]", xml=etree.tostring(element)
+        )
         return
     status = etree.Element("status")
     etree.SubElement(status, "tickets").append(element)

@@ -24,7 +24,9 @@ from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, 
 from .output import Output, with_output
 
 # what the scheduler says of the moment, not of the configuration
-_OF_NOW = frozenset(("cannot-fence", "no-integrity", "no-quorum-fencing", "shutdown-blocked", "unplaced-action", "node-state"))
+_OF_NOW = frozenset(
+    ("cannot-fence", "no-integrity", "no-quorum-fencing", "shutdown-blocked", "unplaced-action", "node-state")
+)
 _NOTICES = frozenset(("constraint-node",))  # the node may come yet
 _DATA, _MORE = "Data sources", "Additional options"
 TABLE = OptionTable(
@@ -64,7 +66,11 @@ def main(call: Invocation, parsed: Parsed, output: Output) -> int:
             output.note_error(f"{level}: {text}") if output.xml else call.error(f"{level}: {text}")
     if not errors and not warnings:
         return 0
-    found = "Errors found during check: config not valid" if errors else "Warnings found during check: config may not be valid"
+    found = (
+        "Errors found during check: config not valid"
+        if errors
+        else "Warnings found during check: config may not be valid"
+    )
     hint = "" if is_verbose or output.xml else " (-V may provide more detail)"
     raise CommandFailed(Exit.CONFIG, "" if is_quiet else found + hint)
 

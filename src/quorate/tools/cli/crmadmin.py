@@ -143,7 +143,9 @@ def _nodes(parsed: Parsed, output: Output, backend: Backend, kinds: str) -> int:
     unknown = wanted - {"cluster", "guest", "remote", "all"}
     if unknown:
         raise CommandFailed(Exit.USAGE, f"'{sorted(unknown)[0]}' is not a type of node: all, cluster, guest, remote")
-    found = sorted((n for n in nodes.entries(backend) if n.kind in wanted), key=lambda n: n.kind)  # cluster, guest, remote
+    found = sorted(
+        (n for n in nodes.entries(backend) if n.kind in wanted), key=lambda n: n.kind
+    )  # cluster, guest, remote
     holder = output.element("nodes") if output.xml else None
     if not found and holder is None:
         output.line("No nodes configured")

@@ -26,16 +26,22 @@ TABLE = OptionTable(
         *OUTPUT_OPTIONS,
         opt("n now", "Display the current date/time", group="Commands"),
         opt(
-            "d date", "Parse an ISO 8601 date/time (for example, '2019-09-24 00:30:00 +01:00' or '2019-040')", "DATE",
+            "d date",
+            "Parse an ISO 8601 date/time (for example, '2019-09-24 00:30:00 +01:00' or '2019-040')",
+            "DATE",
             group="Commands",
         ),
         opt(
-            "p period", "Parse an ISO 8601 period (interval) with start time (for example, '2005-040/2005-043')",
-            "PERIOD", group="Commands",
+            "p period",
+            "Parse an ISO 8601 period (interval) with start time (for example, '2005-040/2005-043')",
+            "PERIOD",
+            group="Commands",
         ),
         opt("D duration", "Parse an ISO 8601 duration (for example, 'P1M')", "DURATION", group="Commands"),
         opt(
-            "E expected", "Exit with error status if the result does not match this text. Requires: -n or -d", "TEXT",
+            "E expected",
+            "Exit with error status if the result does not match this text. Requires: -n or -d",
+            "TEXT",
             group="Commands",
         ),
         opt("s seconds", "Show result as seconds since the first day of the calendar", group="Output modifiers"),
@@ -45,7 +51,7 @@ TABLE = OptionTable(
         opt("W week", "Show result as a calendar week date/time", group="Output modifiers"),
         *APPLICATION_OPTIONS,
     ),
-)  # fmt: skip
+)
 
 
 @with_output(TABLE)
@@ -111,7 +117,9 @@ def later(moment: int, zone: Zone, span: Duration) -> int:
 def period(call: Invocation, text: str) -> tuple[int, int]:
     first, slash, second = text.partition("/")
     if not slash or not first or not second or first[0] == second[0] == "P":
-        raise CommandFailed(ERROR_INVALID, f"Invalid interval specified: {text} (it is START/END, with one duration at most)")
+        raise CommandFailed(
+            ERROR_INVALID, f"Invalid interval specified: {text} (it is START/END, with one duration at most)"
+        )
     if first.startswith("P"):
         end = date(call, second)
         return later(*end, Duration(*(-part for part in _duration(first)))), end[0]

@@ -36,19 +36,24 @@ def by_each_name(options: Iterable[Option]) -> tuple[Option, ...]:
 
 _LISTS = {
     "cluster": _List(
-        agent="cluster-options", title="Cluster options",
+        agent="cluster-options",
+        title="Cluster options",
         about="They hold for the whole cluster and stand in crm_config, in a cluster_property_set. They are also called properties.",
         options=by_each_name((*CLUSTER_OPTIONS, *idle_options())),
     ),
     "primitive": _List(
-        agent="primitive-meta", title="Meta attributes of primitive resources",
-        about="They say what the cluster does with a resource. The agent does not need them.", options=by_each_name(PRIMITIVE_OPTIONS),
+        agent="primitive-meta",
+        title="Meta attributes of primitive resources",
+        about="They say what the cluster does with a resource. The agent does not need them.",
+        options=by_each_name(PRIMITIVE_OPTIONS),
     ),
     "fencing": _List(
-        agent="fence-attributes", title="Parameters of every fence device",
-        about="Fence devices take them beside the parameters of their agents.", options=by_each_name(FENCING_OPTIONS),
+        agent="fence-attributes",
+        title="Parameters of every fence device",
+        about="Fence devices take them beside the parameters of their agents.",
+        options=by_each_name(FENCING_OPTIONS),
     ),
-}  # fmt: skip
+}
 _TYPES = {ValueKind.TIME: "duration"}
 
 
@@ -93,7 +98,11 @@ def _text(option: Option, indent: str) -> str:
     else:
         values = f"{_type(option)} ({default})"
     whose = " (written by the cluster)" if option.generated else ""
-    lines = [f"* {option.name}: {option.short}", *([f"  * {option.long}"] if option.long else []), f"  * Possible values{whose}: {values}"]
+    lines = [
+        f"* {option.name}: {option.short}",
+        *([f"  * {option.long}"] if option.long else []),
+        f"  * Possible values{whose}: {values}",
+    ]
     return "\n".join(indent + line for line in lines)
 
 

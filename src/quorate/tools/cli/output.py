@@ -119,6 +119,10 @@ def run_with_output(
             redirected.close()
 
 
-def with_output(table: OptionTable) -> Callable[[Callable[[Invocation, Parsed, Output], int]], Callable[[Invocation], int]]:
+def with_output(
+    table: OptionTable,
+) -> Callable[[Callable[[Invocation, Parsed, Output], int]], Callable[[Invocation], int]]:
     """`with_options` for a function that also gets its output, as in `run_with_output`."""
-    return lambda run: with_options(table)(lambda call, parsed: run_with_output(call, parsed, lambda output: run(call, parsed, output)))
+    return lambda run: with_options(table)(
+        lambda call, parsed: run_with_output(call, parsed, lambda output: run(call, parsed, output))
+    )

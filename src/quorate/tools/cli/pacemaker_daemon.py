@@ -23,11 +23,25 @@ from .option_lists import by_each_name, describe, takes_time_or_word, words
 
 _ADVANCED = "*** Advanced Use Only *** "
 _BASED = frozenset({"enable-acl", "cluster-ipc-limit"})
-_CONTROLD = frozenset({
-    "dc-version", "cluster-infrastructure", "cluster-name", "dc-deadtime", "cluster-recheck-interval", "load-threshold",
-    "node-action-limit", "fence-reaction", "election-timeout", "shutdown-escalation", "join-integration-timeout",
-    "join-finalization-timeout", "transition-delay", "stonith-watchdog-timeout", "stonith-max-attempts",
-})  # fmt: skip
+_CONTROLD = frozenset(
+    {
+        "dc-version",
+        "cluster-infrastructure",
+        "cluster-name",
+        "dc-deadtime",
+        "cluster-recheck-interval",
+        "load-threshold",
+        "node-action-limit",
+        "fence-reaction",
+        "election-timeout",
+        "shutdown-escalation",
+        "join-integration-timeout",
+        "join-finalization-timeout",
+        "transition-delay",
+        "stonith-watchdog-timeout",
+        "stonith-max-attempts",
+    }
+)
 _TYPES = {ValueKind.SCORE: "string"}  # what the schema has no word for
 
 
@@ -43,22 +57,26 @@ def _cluster(names: Callable[[str], bool]) -> tuple[Option, ...]:
 
 _DAEMONS = {
     "pacemaker-based": _Daemon(
-        short="Options of the configuration", long="Cluster options for access to the configuration",
+        short="Options of the configuration",
+        long="Cluster options for access to the configuration",
         options=lambda: _cluster(lambda name: name in _BASED),
     ),
     "pacemaker-controld": _Daemon(
-        short="Options of the controller", long="Cluster options for how nodes join and carry out decisions",
+        short="Options of the controller",
+        long="Cluster options for how nodes join and carry out decisions",
         options=lambda: _cluster(lambda name: name in _CONTROLD),
     ),
     "pacemaker-fenced": _Daemon(
-        short="Parameters of every fence device", long="Fence devices take them beside the parameters of their agents.",
+        short="Parameters of every fence device",
+        long="Fence devices take them beside the parameters of their agents.",
         options=lambda: by_each_name(FENCING_OPTIONS),
     ),
     "pacemaker-schedulerd": _Daemon(
-        short="Options of the scheduler", long="Cluster options for what runs where",
+        short="Options of the scheduler",
+        long="Cluster options for what runs where",
         options=lambda: _cluster(lambda name: name not in _BASED | _CONTROLD),
     ),
-}  # fmt: skip
+}
 
 
 def main(call: Invocation) -> int:
@@ -69,9 +87,13 @@ def main(call: Invocation) -> int:
         case ["version" | "--version"]:
             call.print(f"CRM Version: {VERSION}")
         case ["-?" | "-h" | "--help"]:
-            call.print(f"Usage: {name} metadata|version\n\nTells which options the cluster knows. `quorate run` runs a node.")
+            call.print(
+                f"Usage: {name} metadata|version\n\nTells which options the cluster knows. `quorate run` runs a node."
+            )
         case _:
-            call.error(f"{name}: this program only answers `metadata` and `version`. To run a node, start quorate: systemctl start quorate")
+            call.error(
+                f"{name}: this program only answers `metadata` and `version`. To run a node, start quorate: systemctl start quorate"
+            )
             return Exit.USAGE
     return Exit.OK
 

@@ -168,20 +168,30 @@ def digests(output: Output, ws: WorkingSet, name: str, node: str, given: dict[st
         private |= {name for name in values if names_a_secret(name)}
     shown = [
         ("all", "all parameters", operation_digest(values, interval_ms=interval_ms), values),
-        ("nonprivate", "non-private parameters", secure_digest(values, private),
-         {k: v for k, v in values.items() if k not in private}),
-    ]  # fmt: skip
+        (
+            "nonprivate",
+            "non-private parameters",
+            secure_digest(values, private),
+            {k: v for k, v in values.items() if k not in private},
+        ),
+    ]
     if restart is not None:
         kept = {k: v for k, v in values.items() if k in restart}
         shown.append(("nonreloadable", "non-reloadable parameters", restart_digest(values, restart), kept))
-    holder = output.element("digests", resource=rsc.id, node=node, task="start", interval=f"{interval_ms}ms") if output.xml else None
+    holder = (
+        output.element("digests", resource=rsc.id, node=node, task="start", interval=f"{interval_ms}ms")
+        if output.xml
+        else None
+    )
     for kind, text, digest, kept in shown:
         if holder is None:
             output.line(f"{digest} ({text})")
             continue
         element = etree.SubElement(holder, "digest", type=kind, hash=digest)
         counting = {META_TIMEOUT} if kind == "all" and interval_ms else set()
-        etree.SubElement(element, "parameters", {k: kept[k] for k in sorted(kept) if k in counting or not k.startswith(META_PREFIX)})
+        etree.SubElement(
+            element, "parameters", {k: kept[k] for k in sorted(kept) if k in counting or not k.startswith(META_PREFIX)}
+        )
     return 0
 
 

@@ -62,8 +62,6 @@ def show_raw(output: Output, ws: WorkingSet) -> int:
     return 0
 
 
-# ---- the peer's test suite's list -----------------------------------------------------------------------------------------
-
 _FLAGS = (  # bits as that suite knows them; what it does not look at is left out
     ("removed", 0x01), ("managed", 0x02), ("blocked", 0x04), ("notify", 0x10), ("is_fencing_device", 0x40),
     ("failed", 0x10000), ("maintenance", 0x4000000),
@@ -95,7 +93,9 @@ def _cts(output: Output, rsc: Resource) -> None:
         flags |= 0x20
     node = current_node(rsc) if rsc.kind is ResourceVariant.PRIMITIVE else next(iter(nodes_of(rsc)), None)
     if rsc.kind is ResourceVariant.BUNDLE:  # where its containers are
-        node = next((each.container.running_on[0] for each in reversed(replicas_of(rsc)) if each.container.running_on), None)
+        node = next(
+            (each.container.running_on[0] for each in reversed(replicas_of(rsc)) if each.container.running_on), None
+        )
     needs_quorum = 0 if rsc.requires in (Requires.NOTHING, Requires.QUORUM) and rsc.is_fencing_device else 1
     kind = {
         ResourceVariant.PRIMITIVE: "primitive",
@@ -117,9 +117,6 @@ def _cts(output: Output, rsc: Resource) -> None:
             _cts(output, child)
 
 
-# ---- operations ------------------------------------------------------------------------------------------------------------
-
-
 def show_operations(output: Output, ws: WorkingSet, name: str, node: str | None, *, active: bool) -> int:
     if node is not None and node not in ws.node_by_name:
         raise NotFound(f"Node '{node}' not found")
@@ -136,7 +133,9 @@ def show_operations(output: Output, ws: WorkingSet, name: str, node: str | None,
                 rc=op.rc,
                 status=status_text(op.status),
                 rsc=op.resource_id,
-                agent=op.agent if op.agent.count(":") > 1 else op.agent.replace(":", "::", 1),  # the provider's place stays
+                agent=op.agent
+                if op.agent.count(":") > 1
+                else op.agent.replace(":", "::", 1),  # the provider's place stays
             )
             if op.last_change:
                 element.set("last-rc-change", calendar(op.last_change))
@@ -151,9 +150,6 @@ def show_operations(output: Output, ws: WorkingSet, name: str, node: str | None,
             head = primitive_line(ws, op.resource, display_id(op.resource), None, with_node=False)
         output.line(f"{head}: {op.key} (node={op.node}, call={op.call}, rc={op.rc}{when}): {status_text(op.status)}")
     return 0
-
-
-# ---- one resource ----------------------------------------------------------------------------------------------------------
 
 
 def show_xml(output: Output, ws: WorkingSet, backend: Backend, name: str, *, raw: bool) -> int:
@@ -247,13 +243,14 @@ def show_locations(output: Output, ws: WorkingSet, name: str, *, quiet: bool) ->
             element.text = place.node
         return 0
     for place in places:
-        output.line(place.node if quiet else f"resource {name} is running on: {place.node}{' Promoted' if place.promoted else ''}")
+        output.line(
+            place.node
+            if quiet
+            else f"resource {name} is running on: {place.node}{' Promoted' if place.promoted else ''}"
+        )
     if not places and not quiet:
         output.call.error(f"resource {name} is NOT running")
     return 0
-
-
-# ---- constraints -----------------------------------------------------------------------------------------------------------
 
 
 def show_constraints(output: Output, ws: WorkingSet, name: str, *, recursive: bool, force: bool) -> int:
@@ -305,7 +302,9 @@ def _text_places(lines: Lines, tree: Tree, *, top: bool) -> None:
     _close(lines, top)
 
 
-def _text_links(lines: Lines, tree: Tree, links: list[tuple[ColocationLink, Tree]], *, dependents: bool, top: bool) -> None:
+def _text_links(
+    lines: Lines, tree: Tree, links: list[tuple[ColocationLink, Tree]], *, dependents: bool, top: bool
+) -> None:
     if not links:
         return
     title = (
@@ -337,9 +336,6 @@ def _close(lines: Lines, top: bool) -> None:
         lines.end_section()
     else:
         lines.end()
-
-
-# ---- why -------------------------------------------------------------------------------------------------------------------
 
 
 def show_why(output: Output, ws: WorkingSet, name: str, node: str | None) -> int:

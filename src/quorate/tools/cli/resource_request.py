@@ -167,7 +167,11 @@ TABLE = OptionTable(
             "Use resource utilization attribute instead of instance attribute (with -p, -g, -d)",
             group=_MORE,
         ),
-        opt("element", "Use an attribute of the resource's XML element, such as its description (with -p, -g, -d)", group=_MORE),
+        opt(
+            "element",
+            "Use an attribute of the resource's XML element, such as its description (with -p, -g, -d)",
+            group=_MORE,
+        ),
         opt("n operation", "Operation to clear instead of all (with -C -r)", "OPERATION", group=_MORE),
         opt("I interval", "Interval of operation to clear (default 0) (with -C -r -n)", "N", group=_MORE),
         opt("class", "The standard the resource agent conforms to", "CLASS", group=_MORE),
@@ -240,7 +244,6 @@ class Context(msgspec.Struct, kw_only=True):
         return resources.require_state(self.backend, self.look_at())
 
 
-# ---- a look at one resource ------------------------------------------------------------------------------------------
 # Looking at one resource without reading what the cluster knows of all the others.
 # Agents ask where a resource runs every few seconds; the status of a hundred resources has no part in the answer. What is kept: the
 # resource with all that it belongs to or holds, everything that makes a node (remote and guest nodes, bundles), templates, the states of

@@ -314,7 +314,9 @@ def _history(parsed: Parsed, output: Output, backend: Backend, value: str) -> in
             fence_element(holder, record)
         return 0
     for record in records:
-        output.line(str(record.ended_at) if "quiet" in parsed else _event(record, full=full) + settled_later(record, known))
+        output.line(
+            str(record.ended_at) if "quiet" in parsed else _event(record, full=full) + settled_later(record, known)
+        )
     if "quiet" not in parsed:
         output.line(f"{plural(len(records), 'event')} found")
     return 0

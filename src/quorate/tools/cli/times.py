@@ -13,7 +13,9 @@ def given_ms(parsed: Parsed, option: str, default: int = 0) -> int:
     text = parsed.get(option)
     value = default if text is None else parse_interval_ms(text)
     if value is None or value < 0:
-        raise CommandFailed(Exit.USAGE, f"--{option} {text!r} is not a time: a number of seconds, or with a unit (5s, 100ms)")
+        raise CommandFailed(
+            Exit.USAGE, f"--{option} {text!r} is not a time: a number of seconds, or with a unit (5s, 100ms)"
+        )
     return value
 
 

@@ -109,7 +109,8 @@ def run(call: AgentCall, environ: Mapping[str, str], *, timeout_s: float, level:
 def _path(call: AgentCall, environ: Mapping[str, str]) -> str:
     if call.standard == "stonith":
         raise CommandFailed(
-            Exit.UNIMPLEMENT_FEATURE, f"{call.agent}: a fence agent is not run like this; stonith_admin does what can be done"
+            Exit.UNIMPLEMENT_FEATURE,
+            f"{call.agent}: a fence agent is not run like this; stonith_admin does what can be done",
         )
     path = agents.path_of(environ, call.standard, call.provider, call.agent)
     if path is None:

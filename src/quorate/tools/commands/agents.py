@@ -77,7 +77,12 @@ def agents(environ: Mapping[str, str], standard: str, provider: str | None = Non
     known = folders(environ)
     of_ocf = ([provider] if provider else providers(environ)) if standard == "ocf" else [None]
     places = [place for each in of_ocf for place in folders_of(known, standard, each)]
-    found = {name for place in places for name in _listing(place) if is_name(standard, name) and _is_program(f"{place}/{name}")}
+    found = {
+        name
+        for place in places
+        for name in _listing(place)
+        if is_name(standard, name) and _is_program(f"{place}/{name}")
+    }
     return sorted(name for name in found if not name.startswith("fence_legacy"))
 
 
@@ -96,13 +101,20 @@ def _systemd_units() -> list[str]:
     """The units of a machine that runs systemd, as Pacemaker names them: a service without its suffix."""
     if not os.path.isdir(SYSTEMD_RUNS):
         return []
-    found = {name for directory in programs.UNIT_DIRECTORIES for name in _listing(directory) if name.endswith(programs.LISTED_UNITS)}
+    found = {
+        name
+        for directory in programs.UNIT_DIRECTORIES
+        for name in _listing(directory)
+        if name.endswith(programs.LISTED_UNITS)
+    }
     return sorted(name.removesuffix(programs.SERVICE) for name in found)
 
 
 def _is_unit(kind: str) -> bool:
     files = programs.unit_file_names(kind)
-    return os.path.isdir(SYSTEMD_RUNS) and any(os.path.exists(f"{place}/{name}") for place in programs.UNIT_DIRECTORIES for name in files)
+    return os.path.isdir(SYSTEMD_RUNS) and any(
+        os.path.exists(f"{place}/{name}") for place in programs.UNIT_DIRECTORIES for name in files
+    )
 
 
 def metadata(environ: Mapping[str, str], agent: str) -> str:

@@ -159,9 +159,6 @@ def _only(matches: list[FoundAttribute]) -> FoundAttribute | None:
     return matches[0] if matches else None
 
 
-# ---- in the document -----------------------------------------------------------------------------------------------
-
-
 def _sets(backend: Backend, selection: Selection) -> Iterator[etree._Element]:
     section = selection.section
     if section in OPTION_SECTIONS:
@@ -202,7 +199,9 @@ def _pairs(backend: Backend, selection: Selection) -> Iterator[FoundAttribute]:
                 yield FoundAttribute(name=name, value=pair.get("value", ""), id=pair.get("id"), set_id=holder.get("id"))
 
 
-def _update_document(backend: Backend, selection: Selection, existing: FoundAttribute | None, value: str) -> etree._Element:
+def _update_document(
+    backend: Backend, selection: Selection, existing: FoundAttribute | None, value: str
+) -> etree._Element:
     """The fragment that, merged into its section, sets the value."""
     section = selection.section
     set_tag = "utilization" if selection.utilization else "instance_attributes"

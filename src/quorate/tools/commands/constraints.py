@@ -160,7 +160,6 @@ def _role(text: str | None) -> str | None:
     return None if role == "Started" else role
 
 
-# ---- moves and bans --------------------------------------------------------------------------------------------------
 # Moving resources by constraints: prefer a node, ban one, and take both back (crm_resource --move, --ban, --clear).
 # The constraints bear Pacemaker's ids, cli-prefer-RSC and cli-ban-RSC-on-NODE; a lifetime becomes a rule with a date.
 
@@ -225,7 +224,8 @@ def move(
     current = _promoted_or_all(rsc, promoted or rsc.promotable)
     if len(current) > 1 and rsc.kind is not ResourceVariant.CLONE:
         raise CommandFailed(
-            Exit.MULTIPLE, f"{name} is active on {len(current)} nodes, so it cannot be moved to one: ban it from the others"
+            Exit.MULTIPLE,
+            f"{name} is active on {len(current)} nodes, so it cannot be moved to one: ban it from the others",
         )
     if len(current) == 1 and current[0] == node and not force:
         raise CommandFailed(Exit.EXISTS, f"{name} is already active on {node}: Requested item already exists")
@@ -328,7 +328,11 @@ def _names(location: etree._Element, node: str) -> bool:
 
 def _has_expired(location: etree._Element, now: int) -> bool:
     """Whether a constraint's rules have an end, and that is past."""
-    ends = [date.get("end") for date in location.iterfind("rule/date_expression") if date.get("operation") in ("lt", "in_range")]
+    ends = [
+        date.get("end")
+        for date in location.iterfind("rule/date_expression")
+        if date.get("operation") in ("lt", "in_range")
+    ]
     return bool(ends) and all(end is not None and _is_past(end, now) for end in ends)
 
 

@@ -99,9 +99,6 @@ def clear_history(backend: Backend, target: str | None) -> None:
     backend.request("fence-history", target=target, clear=True)
 
 
-# ---- agents by hand, on this machine --------------------------------------------------------------------------------
-
-
 class Ran(msgspec.Struct, frozen=True, kw_only=True):
     """What a fence agent gave. `rc` None: it did not end in time."""
 
@@ -127,7 +124,8 @@ def run_agent(agent: str, action: str, parameters: Mapping[str, str], seconds: f
             [path],
             input=fence_input({**for_agent(parameters), "action": action}).decode(),
             capture_output=True,
-            text=True, errors="replace",
+            text=True,
+            errors="replace",
             env=environment,
             timeout=seconds,
             check=False,

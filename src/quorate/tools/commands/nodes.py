@@ -99,7 +99,6 @@ def remove(backend: Backend, name: str, *, forced: bool = False) -> None:
     backend.request("node-remove", node=name, forced=forced)
 
 
-# ---- standby ---------------------------------------------------------------------------------------------------------
 # Which services would run nowhere if some nodes went into standby.
 # It is said on standard error and asked at a terminal. A script goes on as with Pacemaker, whose crm_standby knows no such question: what
 # is in standby comes back with one command.

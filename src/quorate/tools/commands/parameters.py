@@ -65,7 +65,10 @@ def set_parameter(
         element = element_of(backend, each)
         targets = [(element, "")] if is_alone else _targets(element, name, kind, "update")
         ids = (None, None) if number else (set_id, pair_id)
-        updates = [_update(target, name, value, kind, *ids, note) for target, note in _with_others(targets, name, kind, is_alone)]
+        updates = [
+            _update(target, name, value, kind, *ids, note)
+            for target, note in _with_others(targets, name, kind, is_alone)
+        ]
         for update, _ in updates:
             backend.change("modify", section="resources", xml=etree.tostring(update))
         changes += [change for _, change in updates]
@@ -92,11 +95,16 @@ def delete_parameter(
         _refuse_several(found, name)
         changes += [
             ParameterChange(
-                owner=str(target.get("id")), id=str(pair.get("id")), set_id=set_id, name=name, value=None,
-                former=pair.get("value"), note=note,
+                owner=str(target.get("id")),
+                id=str(pair.get("id")),
+                set_id=set_id,
+                name=name,
+                value=None,
+                former=pair.get("value"),
+                note=note,
             )
             for pair in found
-        ]  # fmt: skip
+        ]
     for change in changes:
         backend.change("delete", section="resources", xml=etree.tostring(etree.Element("nvpair", id=change.id)))
     return changes
@@ -129,9 +137,13 @@ def require_heeded(ws: WorkingSet, resource: str, name: str, value: str) -> None
     rsc = find(ws, resource)
     if name not in FOR_ALL_INSIDE or rsc is None:  # a template runs nowhere
         return
-    others = sorted({
-        each.id.partition(":")[0] for each in primitives_below(rsc) if each.meta.get(name, "").lower() != value.lower()
-    })  # fmt: skip
+    others = sorted(
+        {
+            each.id.partition(":")[0]
+            for each in primitives_below(rsc)
+            if each.meta.get(name, "").lower() != value.lower()
+        }
+    )
     if others:
         raise CommandFailed(
             Exit.ERROR,
@@ -143,7 +155,11 @@ def require_heeded(ws: WorkingSet, resource: str, name: str, value: str) -> None
 def left_alone(ws: WorkingSet, resource: str, role: str) -> str:
     """Why a target-role that was just set changes nothing for the present, "" if it does: what is inside is not managed, or blocked."""
     rsc = find(ws, resource)
-    idle = [each for each in primitives_below(rsc) if not each.managed and bool(each.running_on) == (role == "Stopped")] if rsc else []
+    idle = (
+        [each for each in primitives_below(rsc) if not each.managed and bool(each.running_on) == (role == "Stopped")]
+        if rsc
+        else []
+    )
     names = ", ".join(sorted({each.id for each in idle}))
     if not names:
         return ""
@@ -152,9 +168,6 @@ def left_alone(ws: WorkingSet, resource: str, role: str) -> str:
     if any(each.blocked for each in idle):
         return f"nothing changes for {names}: blocked by a failure until `crm resource cleanup {resource}`"
     return f"nothing changes for {names} before it is managed again (maintenance, is-managed)"
-
-
-# ---- whose it is ----------------------------------------------------------------------------------------------------
 
 
 def _targets(element: etree._Element, name: str, kind: str, verb: str) -> list[tuple[etree._Element, str]]:
@@ -199,11 +212,17 @@ def _has(element: etree._Element, name: str) -> bool:
     root = element.getroottree().getroot()
     for holder in element.iterchildren(META):
         reference = holder.get("id-ref")
-        found = holder if reference is None else next((each for each in root.iter(META) if each.get("id") == reference), holder)
+        found = (
+            holder
+            if reference is None
+            else next((each for each in root.iter(META) if each.get("id") == reference), holder)
+        )
         if any(pair.get("name") == name for pair in found.iterchildren("nvpair")):
             return True
     template = element.get("template")
-    return template is not None and any(_has(each, name) for each in root.iter("template") if each.get("id") == template)
+    return template is not None and any(
+        _has(each, name) for each in root.iter("template") if each.get("id") == template
+    )
 
 
 def _colocated(backend: Backend, name: str) -> list[str]:
@@ -228,9 +247,6 @@ def _colocated(backend: Backend, name: str) -> list[str]:
     return found
 
 
-# ---- one pair -------------------------------------------------------------------------------------------------------
-
-
 def _update(
     element: etree._Element, name: str, value: str, kind: str, set_id: str | None, pair_id: str | None, note: str
 ) -> tuple[etree._Element, ParameterChange]:
@@ -249,9 +265,17 @@ def _update(
     pair.set("value", value)
     former = found[0].get("value") if found else None
     return update, ParameterChange(
-        owner=owner, id=id, set_id=None if found else holder_id, name=name, value=value, former=former, note=note,
-        tag=str(element.tag), kind=kind, holder=holder_id,
-    )  # fmt: skip
+        owner=owner,
+        id=id,
+        set_id=None if found else holder_id,
+        name=name,
+        value=value,
+        former=former,
+        note=note,
+        tag=str(element.tag),
+        kind=kind,
+        holder=holder_id,
+    )
 
 
 def _set_of(pair: etree._Element) -> str:

@@ -79,7 +79,9 @@ def require_whole(ws: WorkingSet, name: str) -> Resource:
     rsc = require(ws, name, anonymous=True)
     if ":" in name and rsc.enclosing_clone is not None:
         whole = rsc.enclosing_clone.id
-        raise CommandFailed(Exit.INVALID_PARAM, f"Cannot operate on clone resource instance '{name}': give the whole clone, {whole}")
+        raise CommandFailed(
+            Exit.INVALID_PARAM, f"Cannot operate on clone resource instance '{name}': give the whole clone, {whole}"
+        )
     return rsc
 
 
@@ -131,9 +133,6 @@ def _collect_raw(rsc: Resource, names: list[str]) -> None:
         _collect_raw(child, names)
 
 
-# ---- operations ------------------------------------------------------------------------------------------------------
-
-
 def operations(ws: WorkingSet, *, resource: str | None, node: str | None, active: bool) -> Iterator[RecordedOperation]:
     """The recorded operations by node, in the order of their calls. `active`: only since the last start."""
     for state in ws.cib.iterfind("status/node_state"):
@@ -172,9 +171,6 @@ def _entry_operations(ws: WorkingSet, node: Node, entry: etree._Element, active:
             resource_id=name,
             agent=rsc.agent if rsc is not None else agent,
         )
-
-
-# ---- values --------------------------------------------------------------------------------------------------------
 
 
 def parameter(ws: WorkingSet, rsc: Resource, name: str, kind: str) -> tuple[str | None, bool]:
@@ -225,9 +221,6 @@ def delete_resource(backend: Backend, name: str, tag: str) -> None:
     element = etree.Element(tag, id=name)
     element_of(backend, name)
     backend.change("delete", section="resources", xml=etree.tostring(element))
-
-
-# ---- in the running cluster ----------------------------------------------------------------------------------------------
 
 
 def clear_history(
@@ -305,5 +298,9 @@ def active(ws: WorkingSet, name: str) -> tuple[int, int]:
 
 def _up(rsc: Resource) -> list[Resource]:
     if rsc.kind is not ResourceVariant.PRIMITIVE:
-        return [up for part in (bundle_parts(rsc) if rsc.kind is ResourceVariant.BUNDLE else rsc.children) for up in _up(part)]
+        return [
+            up
+            for part in (bundle_parts(rsc) if rsc.kind is ResourceVariant.BUNDLE else rsc.children)
+            for up in _up(part)
+        ]
     return [rsc] if rsc.running_on and rsc.pending_task not in ("Starting", "Promoting") else []

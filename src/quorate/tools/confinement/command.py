@@ -15,7 +15,9 @@ from quorate.model.words import in_words
 from ..failure import Exit, fail
 from . import policy, problems
 
-_OFF_TEXT = "While this file exists, SELinux and AppArmor do not confine quorate. `quorate confinement on` deletes it.\n"
+_OFF_TEXT = (
+    "While this file exists, SELinux and AppArmor do not confine quorate. `quorate confinement on` deletes it.\n"
+)
 _AGAIN = "`quorate reload` on a node, `systemctl restart quorate-arbiter` or `systemctl restart quorate-witness` on a third machine"
 
 
@@ -36,7 +38,9 @@ def _show() -> int:
     is_off, running = os.path.exists(OFF_FILE), problems.running_processes(module)
     click.echo(f"This machine uses {module}." + (" Confinement is switched off." if is_off else ""))
     for each in running:
-        state = "not confined" if not each.is_confined else "confined" if each.is_enforced and not is_off else "only logged"
+        state = (
+            "not confined" if not each.is_confined else "confined" if each.is_enforced and not is_off else "only logged"
+        )
         click.echo(f"{'quorate-' + each.role:<17}{each.id:>8}  {state:<14}{each.label}")
     if not running:
         click.echo("No process of quorate that faces a network runs here.")
@@ -52,9 +56,13 @@ def on() -> int:
 
     def act() -> None:
         if not (done := policy.install()):
-            raise policy.PolicyError("this machine has neither AppArmor 3 or later nor an SELinux policy; install one of them")
+            raise policy.PolicyError(
+                "this machine has neither AppArmor 3 or later nor an SELinux policy; install one of them"
+            )
         Path(OFF_FILE).unlink(missing_ok=True)
-        click.echo(f"The policy for {' and '.join(done)} is installed. To confine processes that run unconfined: {_AGAIN}.")
+        click.echo(
+            f"The policy for {' and '.join(done)} is installed. To confine processes that run unconfined: {_AGAIN}."
+        )
 
     return _as_root(act)
 
@@ -84,14 +92,18 @@ def remove() -> int:
 
     def act() -> None:
         if not policy.remove():
-            click.echo("note: the SELinux module quorate stays and denies nothing, because processes still run in it", err=True)
+            click.echo(
+                "note: the SELinux module quorate stays and denies nothing, because processes still run in it", err=True
+            )
 
     return _as_root(act)
 
 
 def _as_root(act: Callable[[], object]) -> int:
     if os.geteuid() != 0:
-        return fail(Exit.INSUFFICIENT_PRIV, "only root can change the confinement, and nothing was changed; run it as root")
+        return fail(
+            Exit.INSUFFICIENT_PRIV, "only root can change the confinement, and nothing was changed; run it as root"
+        )
     try:
         act()
     except (policy.PolicyError, OSError) as error:

@@ -40,7 +40,9 @@ def install() -> list[str]:
             _run("apparmor_parser", "--replace", "--skip-read-cache", "--write-cache", str(PROFILES / "quorate"))
         done.append(APPARMOR)
     if _has_selinux():
-        _semodule("--install", str(_source("quorate.cil")), *(("--remove", _PERMISSIVE) if _PERMISSIVE in _modules() else ()))
+        _semodule(
+            "--install", str(_source("quorate.cil")), *(("--remove", _PERMISSIVE) if _PERMISSIVE in _modules() else ())
+        )
         _relabel()
         done.append(SELINUX)
     return done
@@ -100,7 +102,11 @@ def _has_selinux() -> bool:
 def _is_live(module: str) -> bool:
     """Whether the running kernel uses it, and is that of these files."""
     try:
-        return problems.active_module() == module and os.path.samefile("/", "/proc/1/root") and (module == SELINUX or LOADED.exists())
+        return (
+            problems.active_module() == module
+            and os.path.samefile("/", "/proc/1/root")
+            and (module == SELINUX or LOADED.exists())
+        )
     except OSError:
         return False
 

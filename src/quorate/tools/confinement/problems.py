@@ -19,7 +19,6 @@ from quorate.model.confinement import APPARMOR, Need, Unconfined
 from quorate.model.sentences import Said, say, with_remedy
 from quorate.model.untrusted import decode_json
 
-# ---- processes -------------------------------------------------------------------------------------------------------
 # The processes of this machine that should be confined, and whether they are, as /proc tells.
 
 
@@ -72,15 +71,26 @@ def _process(active: str, number: int, root: Path) -> ConfinedProcess | None:
     fields = text_of(f"/proc/{number}/stat", root).rpartition(")")[2].split()
     if len(numbers) > 1 or len(fields) < 20 or fields[0] == "Z":
         return None
-    age = time.clock_gettime(time.CLOCK_BOOTTIME) - int(fields[19]) / os.sysconf("SC_CLK_TCK")  # proc_pid_stat(5): starttime
-    label = next(filter(None, (text_of(file, root) for file in confinement.label_files(active, number))), "").strip("\0\n")
+    age = time.clock_gettime(time.CLOCK_BOOTTIME) - int(fields[19]) / os.sysconf(
+        "SC_CLK_TCK"
+    )  # proc_pid_stat(5): starttime
+    label = next(filter(None, (text_of(file, root) for file in confinement.label_files(active, number))), "").strip(
+        "\0\n"
+    )
     if not label:
         return None  # it has ended, or this user may not look
-    is_enforced = "(complain)" not in label if active == APPARMOR else text_of(confinement.SELINUX_ENFORCE, root).strip() == "1"
+    is_enforced = (
+        "(complain)" not in label if active == APPARMOR else text_of(confinement.SELINUX_ENFORCE, root).strip() == "1"
+    )
     return ConfinedProcess(
-        role=role, id=number, began=time.time() - age, label=label, is_confined=confinement.name_of(active, role) in label,
-        is_enforced=is_enforced, outside=_note(root / f"proc/{number}/fd"),
-    )  # fmt: skip
+        role=role,
+        id=number,
+        began=time.time() - age,
+        label=label,
+        is_confined=confinement.name_of(active, role) in label,
+        is_enforced=is_enforced,
+        outside=_note(root / f"proc/{number}/fd"),
+    )
 
 
 def _note(descriptors: Path) -> Unconfined | None:
@@ -99,12 +109,19 @@ def _note(descriptors: Path) -> Unconfined | None:
     return None
 
 
-# ---- denials ---------------------------------------------------------------------------------------------------------
 # What SELinux or AppArmor has denied quorate's processes, from the audit log, or from the journal where no audit daemon runs.
 
 
 AUDIT_LOG = Path("/var/log/audit/audit.log")
-JOURNAL = ("journalctl", "--quiet", "--boot", "--output=short-unix", "--lines=5000", "_TRANSPORT=audit", "_TRANSPORT=kernel")
+JOURNAL = (
+    "journalctl",
+    "--quiet",
+    "--boot",
+    "--output=short-unix",
+    "--lines=5000",
+    "_TRANSPORT=audit",
+    "_TRANSPORT=kernel",
+)
 _TAIL_BYTES = 4 * 1024 * 1024
 _SECONDS = 5
 _FIELD = re.compile(r'\b(\w+)=("[^"]*"|\S+)')
@@ -136,7 +153,12 @@ def parse_denials(lines: Iterable[str]) -> Iterator[Denial]:
         target = fields.get("path") or fields.get("name") or ""
         if (rights := _RIGHTS.search(line)) and fields.get("permissive") != "1":
             role = _OF_SELINUX.search(fields.get("scontext", ""))
-            words = [rights[1], fields.get("tclass", ""), target, f"({':'.join(fields.get('tcontext', '').split(':')[2:3])})"]
+            words = [
+                rights[1],
+                fields.get("tclass", ""),
+                target,
+                f"({':'.join(fields.get('tcontext', '').split(':')[2:3])})",
+            ]
         elif fields.get("apparmor") == "DENIED":
             role = _OF_APPARMOR.search(fields.get("profile", ""))
             words = [fields.get("operation", ""), target or fields.get("capname") or fields.get("family", "")]
@@ -170,9 +192,6 @@ def _journal() -> list[str]:
     return done.stdout.decode(errors="replace").split("\n")
 
 
-# ---- problems --------------------------------------------------------------------------------------------------------
-
-
 UNCONFINED, DENIED = "unconfined", "denied"
 DENIALS_SECONDS = 24 * 3600
 ON = "quorate confinement on"
@@ -203,7 +222,9 @@ def judged(module: str, running: Sequence[ConfinedProcess], denied: Sequence[Den
     for (why, remedy, lines), roles in alike.items():
         what = say("confinement.outside", module=module, names=tuple(f"quorate-{role}" for role in roles), why=why)
         again = dict.fromkeys(_again(role) for role in roles)
-        yield MachineProblem(code=UNCONFINED, place=module, said=with_remedy(what, remedy), lines=(*lines, *again), fatal=False)
+        yield MachineProblem(
+            code=UNCONFINED, place=module, said=with_remedy(what, remedy), lines=(*lines, *again), fatal=False
+        )
     for process in running:
         since = max(process.began, time.time() - DENIALS_SECONDS)
         if own := [each for each in denied if each.role == process.role and each.at >= since]:
@@ -241,7 +262,10 @@ def _for_apparmor(role: str, need: Need) -> tuple[str, ...]:
         variable = f"quorate_{role}_store" if need.use == "store" else f"quorate_{need.use}"
         line, file = f'@{{{variable}}} += "{path}"', _LOCAL
     else:
-        line, file = f'"{path}/{{,**}}" mr,' if need.use == "code" else f'"{path}" {_RULES[need.use]},', f"{_LOCAL}-{role}"
+        line, file = (
+            f'"{path}/{{,**}}" mr,' if need.use == "code" else f'"{path}" {_RULES[need.use]},',
+            f"{_LOCAL}-{role}",
+        )
     return f"echo {shlex.quote(line)} >> {file}", ON
 
 
@@ -263,4 +287,10 @@ def _place(need: Need) -> str:
     if need.use != "code":
         return need.path
     path = Path(need.path)
-    return str(path.parents[2] if path.parent.name == "model" else path.parents[1] if path.name == "__init__.py" else path.parent)
+    return str(
+        path.parents[2]
+        if path.parent.name == "model"
+        else path.parents[1]
+        if path.name == "__init__.py"
+        else path.parent
+    )

@@ -28,7 +28,10 @@ from .gathering import gather
 )
 @click.option("--config", type=click.Path(dir_okay=False), help=CONFIG_HELP)
 @click.option(
-    "--cib", "file", metavar="FILE", help="Check the configuration in this file ('-': standard input) instead of the cluster's."
+    "--cib",
+    "file",
+    metavar="FILE",
+    help="Check the configuration in this file ('-': standard input) instead of the cluster's.",
 )
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 @click.option("--brief", is_flag=True, help="Print the result and the codes in one line, for monitoring.")
@@ -51,7 +54,9 @@ def doctor(config: str | None, file: str | None, as_json: bool, brief: bool, cod
         return text.UNSEEN
     except (OSError, CibError) as error:
         named = isinstance(error, OSError) and error.strerror is None  # one of ours
-        click.echo(f"error: {error}" if named else f"error: {file}: {getattr(error, 'strerror', None) or error}", err=True)
+        click.echo(
+            f"error: {error}" if named else f"error: {file}: {getattr(error, 'strerror', None) or error}", err=True
+        )
         click.echo("UNKNOWN: there is no configuration to judge")
         return text.UNSEEN
     diagnosis = examine(gathered.facts)

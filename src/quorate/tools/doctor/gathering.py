@@ -102,16 +102,23 @@ def _of_disk(facts: Facts, unseen: list[str]) -> tuple[Facts, str]:
         return msgspec.structs.replace(facts, is_cib_seen=False), f"quorate.toml and this machine; {stopped}"
     if cib is None:  # nothing was ever started: nobody expects a test
         return msgspec.structs.replace(facts, tried=None), f"quorate.toml and this machine; {stopped}, and has not yet"
-    return msgspec.structs.replace(facts, cib=cib), f"quorate.toml, this machine and the stored configuration; {stopped}"
+    return msgspec.structs.replace(
+        facts, cib=cib
+    ), f"quorate.toml, this machine and the stored configuration; {stopped}"
 
 
 def _room(settings: Settings) -> Iterator[courier.MachineProblem]:
     """Yield the problems of too little room for the state directory and the run directory."""
     state, run = _file_system_of(Path(settings.state_dir)), _file_system_of(Path(settings.run_dir))
-    yield from filter(None, (
-        problem_of_room(settings.state_dir, state.f_bfree * state.f_frsize, state.f_blocks * state.f_frsize),
-        problem_of_run_directory(settings.run_dir, run.f_bfree * run.f_frsize, run.f_blocks * run.f_frsize, run.f_ffree, run.f_files),
-    ))  # fmt: skip
+    yield from filter(
+        None,
+        (
+            problem_of_room(settings.state_dir, state.f_bfree * state.f_frsize, state.f_blocks * state.f_frsize),
+            problem_of_run_directory(
+                settings.run_dir, run.f_bfree * run.f_frsize, run.f_blocks * run.f_frsize, run.f_ffree, run.f_files
+            ),
+        ),
+    )
 
 
 def _file_system_of(directory: Path) -> os.statvfs_result:
@@ -127,7 +134,9 @@ def _last_exit(settings: Settings) -> Iterator[courier.MachineProblem]:
         return
     if reason:
         said = with_remedy(say("doctor.last-exit", reason=reason), say("doctor.after-last-exit"))
-        yield courier.MachineProblem(fatal=False, place=settings.node, said=said, code="last-start", lines=("journalctl -u quorate",))
+        yield courier.MachineProblem(
+            fatal=False, place=settings.node, said=said, code="last-start", lines=("journalctl -u quorate",)
+        )
 
 
 def _is_refused(problem: courier.MachineProblem) -> bool:
@@ -152,9 +161,6 @@ def _drills(settings: Settings) -> DrillRecord | None:
         return read_drills(settings.state_dir)
     except OSError:  # who may not read it has been told so of the file beside it
         return None
-
-
-# ---- the running cluster --------------------------------------------------------------------------------------------
 
 
 def _of_cluster(facts: Facts, environ: Mapping[str, str], unseen: list[str]) -> tuple[Facts, str]:
@@ -246,7 +252,11 @@ def examined(config: Path) -> courier.Examined:
     identity, gap_ms = "", 0
     try:
         settings = read_settings(config)
-        digest, tried, took = settings.digest(), _own_record(settings, []), stored.read_durations(Path(settings.state_dir))
+        digest, tried, took = (
+            settings.digest(),
+            _own_record(settings, []),
+            stored.read_durations(Path(settings.state_dir)),
+        )
         identity, gap_ms = machine.watchdog_identity(settings), _renewal_gap_ms(settings)
         found = as_at_start(settings, examine_machine(settings))
         found += [*_room(settings), *machine.cgroup_problems(), *machine.store_problems(settings)]
@@ -256,7 +266,9 @@ def examined(config: Path) -> courier.Examined:
     except SettingsError as error:  # it was changed since the node was started
         found = [
             courier.MachineProblem(
-                place=say("flaws.in-file", file=each.source, place=each.key) if each.key else each.source, said=each.advice, fatal=True
+                place=say("flaws.in-file", file=each.source, place=each.key) if each.key else each.source,
+                said=each.advice,
+                fatal=True,
             )
             for each in error.mistakes
         ]

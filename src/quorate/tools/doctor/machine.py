@@ -25,7 +25,6 @@ from ..failure import CommandFailed
 from ..store import patroni
 from ..store.client import Absent, StoreConnection
 
-# ---- network cards ---------------------------------------------------------------------------------------------------
 # Which interface and which card has an address, as `ip` tells; nothing where it cannot be asked.
 
 
@@ -71,9 +70,6 @@ def _carrier(by_name: Mapping[str, dict[str, Any]], name: str) -> str:
     return ""
 
 
-# ---- the time zone ---------------------------------------------------------------------------------------------------
-
-
 class ZoneFacts(TypedDict):
     zone: str
     offsets: tuple[int, ...]
@@ -96,9 +92,6 @@ def _offset_text(offset: int) -> str:
     return f"UTC{'-' if offset < 0 else '+'}{minutes // 60:02}:{minutes % 60:02}"
 
 
-# ---- virtual machines and watchdogs ----------------------------------------------------------------------------------
-
-
 _HYPERVISOR_FLAG = lazy_pattern(r"(?m)^flags\s*:.*\bhypervisor\b")
 _VIRTUAL_PRODUCT = lazy_pattern(r"QEMU|KVM|VMware|VirtualBox|Virtual Machine|OpenStack|Google Compute Engine|Parallels")
 
@@ -116,10 +109,13 @@ def watchdog_identity(settings: Settings) -> str:
         number = device.stat().st_rdev if device.is_char_device() else 0
     except OSError:
         return ""
-    return _text(Path(watchdog_driver.directory(os.major(number), os.minor(number))) / "identity").strip() if number else ""
+    return (
+        _text(Path(watchdog_driver.directory(os.major(number), os.minor(number))) / "identity").strip()
+        if number
+        else ""
+    )
 
 
-# ---- control groups --------------------------------------------------------------------------------------------------
 # Whether services can have control groups on this machine: without them quorate knows only the first process of each.
 
 
@@ -137,7 +133,9 @@ def cgroup_problems(mounts: Path = _MOUNTS) -> Iterator[MachineProblem]:
     if any(_is_writable(before, behind) for before, _, behind in found):
         return
     what = say("machine.groups-read-only") if found else say("machine.no-groups")
-    yield MachineProblem(code=CGROUPS_CODE, place="/sys/fs/cgroup", said=with_remedy(what, say("machine.mount-groups")), fatal=False)
+    yield MachineProblem(
+        code=CGROUPS_CODE, place="/sys/fs/cgroup", said=with_remedy(what, say("machine.mount-groups")), fatal=False
+    )
 
 
 def _is_writable(before: str, behind: str) -> bool:
@@ -147,7 +145,6 @@ def _is_writable(before: str, behind: str) -> bool:
     return "ro" not in options and "ro" not in behind.split(" ")[-1].split(",")
 
 
-# ---- patching --------------------------------------------------------------------------------------------------------
 # Other programs that patch this machine, and whether they heed the cluster: needrestart, unattended-upgrades, dnf-automatic.
 
 
@@ -159,16 +156,33 @@ _APT_REBOOTS = lazy_pattern(r'(?mi)^\s*Unattended-Upgrade::Automatic-Reboot\s+"(
 _DNF_REBOOTS = lazy_pattern(r"(?m)^\s*reboot\s*=\s*when-")
 _DELAY = lazy_pattern(r"(?m)^\s*InhibitDelayMaxSec\s*=\s*(.*?)\s*$")
 _SPAN = lazy_pattern(r"(\d+)\s*([a-z]*)")
-_UNITS = {"": 1, "s": 1, "sec": 1, "m": 60, "min": 60, "minutes": 60, "h": 3600, "hr": 3600, "hour": 3600, "hours": 3600}
+_UNITS = {
+    "": 1,
+    "s": 1,
+    "sec": 1,
+    "m": 60,
+    "min": 60,
+    "minutes": 60,
+    "h": 3600,
+    "hr": 3600,
+    "hour": 3600,
+    "hours": 3600,
+}
 _BYTES_MAX = 256 * 1024
 
 
 def patching_problems() -> Iterator[MachineProblem]:
-    if (ROOT / "usr/sbin/needrestart").exists() and not os.access(ROOT / "etc/needrestart/restart.d/quorate.service", os.X_OK):
+    if (ROOT / "usr/sbin/needrestart").exists() and not os.access(
+        ROOT / "etc/needrestart/restart.d/quorate.service", os.X_OK
+    ):
         said = with_remedy(say("machine.needrestart-restarts"), say("machine.let-it-reload"))
         yield MachineProblem(fatal=False, place="needrestart", said=said, lines=("quorate setup",))
     if _DNF_REBOOTS.search(_text(ROOT / "etc/dnf/automatic.conf")):
-        yield MachineProblem(fatal=False, place="dnf-automatic", said=with_remedy(say("machine.dnf-reboots"), say("machine.reboot-never")))
+        yield MachineProblem(
+            fatal=False,
+            place="dnf-automatic",
+            said=with_remedy(say("machine.dnf-reboots"), say("machine.reboot-never")),
+        )
     if not _reboots_by_itself():
         return
     if (seconds := _delay_seconds()) < DELAY_SECONDS_MIN:
@@ -179,9 +193,13 @@ def patching_problems() -> Iterator[MachineProblem]:
         )
         said = with_remedy(say("machine.reboots-at-once", seconds=seconds), say("machine.let-reboots-wait"))
         yield MachineProblem(fatal=False, place="unattended-upgrades", said=said, lines=lines)
-    if (ROOT / "run/systemd/system").is_dir() and not (ROOT / "run/systemd/units/invocation:quorate-updater.service").is_symlink():
+    if (ROOT / "run/systemd/system").is_dir() and not (
+        ROOT / "run/systemd/units/invocation:quorate-updater.service"
+    ).is_symlink():
         said = with_remedy(say("machine.no-updater"), say("machine.let-reboots-wait"))
-        yield MachineProblem(fatal=False, place="unattended-upgrades", said=said, lines=("systemctl start quorate-updater",))
+        yield MachineProblem(
+            fatal=False, place="unattended-upgrades", said=said, lines=("systemctl start quorate-updater",)
+        )
 
 
 def _reboots_by_itself() -> bool:
@@ -195,7 +213,11 @@ def _delay_seconds() -> int:
     drop_ins = {path.name: path for each in _LOGIND for path in (ROOT / each).glob("logind.conf.d/*.conf")}
     files = (ROOT / "etc/systemd/logind.conf", *(drop_ins[name] for name in sorted(drop_ins)))
     word = ["5", *(word for path in files for word in _DELAY.findall(_text(path)))][-1]
-    return DELAY_SECONDS_MIN if word == "infinity" else sum(int(count[:9]) * _UNITS.get(unit, 0) for count, unit in _SPAN.findall(word))
+    return (
+        DELAY_SECONDS_MIN
+        if word == "infinity"
+        else sum(int(count[:9]) * _UNITS.get(unit, 0) for count, unit in _SPAN.findall(word))
+    )
 
 
 def _text(path: Path) -> str:
@@ -206,7 +228,6 @@ def _text(path: Path) -> str:
         return ""
 
 
-# ---- the store -------------------------------------------------------------------------------------------------------
 # What the store of this node says that somebody must look at: why it stays closed, values that do not count any more, and a Patroni that
 # gives up too soon.
 
@@ -214,7 +235,16 @@ def _text(path: Path) -> str:
 STORE_CODE = "store-trouble"
 STORE_SECONDS = 2.0
 RETRY_SECONDS_MIN = 5  # `quorate reload` takes the node out of the store's group twice
-PASSING = ("", "not-off", "no-right", "meeting", "starting", "leaving", "slow", "too-many")  # the cluster's own state says more of these
+PASSING = (
+    "",
+    "not-off",
+    "no-right",
+    "meeting",
+    "starting",
+    "leaving",
+    "slow",
+    "too-many",
+)  # the cluster's own state says more of these
 
 
 def store_problems(settings: Settings) -> Iterator[MachineProblem]:
@@ -236,7 +266,9 @@ def store_problems(settings: Settings) -> Iterator[MachineProblem]:
     for scope, database in databases.items():
         if database.retry_timeout < RETRY_SECONDS_MIN:
             what = say("store.impatient", scope=scope, seconds=f"{database.retry_timeout:g}")
-            yield _store_problem(with_remedy(what, say("store.be-patient", seconds=RETRY_SECONDS_MIN)), "store-impatient")
+            yield _store_problem(
+                with_remedy(what, say("store.be-patient", seconds=RETRY_SECONDS_MIN)), "store-impatient"
+            )
 
 
 def _store_problem(said: Said, code: str = STORE_CODE) -> MachineProblem:

@@ -18,7 +18,13 @@ _FILTER = lazy_pattern(r"^[^#\n]*\bglobal_filter\s*=\s*(\[[^\]#]*(?:\][^\]#\n]*)
 _OWNER = lazy_pattern(r"^[^#\n]*\bsystem_id_source\s*=\s*\"uname\"", re.MULTILINE)
 _QUOTED = lazy_pattern(r'"([^"\n]*)"')
 _CLOSING = {"(": ")", "[": "]", "{": "}"}
-_RULES = ("etc/udev/rules.d", "run/udev/rules.d", "usr/local/lib/udev/rules.d", "usr/lib/udev/rules.d", "lib/udev/rules.d")
+_RULES = (
+    "etc/udev/rules.d",
+    "run/udev/rules.d",
+    "usr/local/lib/udev/rules.d",
+    "usr/lib/udev/rules.d",
+    "lib/udev/rules.d",
+)
 _FLAG = "DM_UDEV_DISABLE_OTHER_RULES_FLAG"
 _MDADM = ("etc/mdadm/mdadm.conf", "etc/mdadm.conf")
 _ASSEMBLY = "64-md-raid-assembly.rules"
@@ -60,16 +66,15 @@ def _text(path: Path) -> str | None:
         return None
 
 
-# ---- LVM ------------------------------------------------------------------------------------------------------------
-
-
 def _lvm(root: Path) -> Iterator[MachineProblem]:
     texts = [text for name in _LVM if (text := _text(root / name)) is not None]
     if not texts:
         return
     if not any(_OWNER.search(text) for text in texts):
         remedy = say("machine.write-into", file=f"/{_LVM[0]}")
-        yield _problem("storage-lvm-owner", "/etc/lvm", say("machine.no-owner"), remedy, 'global { system_id_source = "uname" }')
+        yield _problem(
+            "storage-lvm-owner", "/etc/lvm", say("machine.no-owner"), remedy, 'global { system_id_source = "uname" }'
+        )
     found = next((match[1] for text in texts if (match := _FILTER.search(text))), "")
     patterns = _QUOTED.findall(found)
     if not is_admitted(patterns, "/dev/md11"):
@@ -79,7 +84,9 @@ def _lvm(root: Path) -> Iterator[MachineProblem]:
     else:
         return
     remedy = say("machine.write-filter", file=f"/{_LVM[0]}")
-    yield _problem("storage-lvm-filter", "/etc/lvm", what, remedy, 'devices { global_filter = [ "a|^/dev/md|", "r|.*|" ] }')
+    yield _problem(
+        "storage-lvm-filter", "/etc/lvm", what, remedy, 'devices { global_filter = [ "a|^/dev/md|", "r|.*|" ] }'
+    )
 
 
 def is_admitted(patterns: list[str], device: str) -> bool:
@@ -94,9 +101,6 @@ def is_admitted(patterns: list[str], device: str) -> bool:
         except PatternError:
             continue  # LVM says so itself
     return True
-
-
-# ---- udev, mdadm ----------------------------------------------------------------------------------------------------
 
 
 def _has_fronts(root: Path) -> bool:
@@ -140,14 +144,13 @@ def _assembly(root: Path) -> Iterator[MachineProblem]:
         )
 
 
-# ---- LIO ------------------------------------------------------------------------------------------------------------
-
-
 def _reservations(root: Path) -> Iterator[MachineProblem]:
     if not _has_fronts(root):
         return
     told = _text(root / "sys/kernel/config/target/dbroot")
-    place = told.strip().lstrip("/") if told else "etc/target" if (root / "etc/target").is_dir() else "var/target"  # as the kernel chooses
+    place = (
+        told.strip().lstrip("/") if told else "etc/target" if (root / "etc/target").is_dir() else "var/target"
+    )  # as the kernel chooses
     if not (root / place / "pr").is_dir():
         what = say("machine.no-reservations", path=f"/{place}/pr")
         yield _problem("storage-reservations", f"/{place}", what, say("machine.make-it"), f"mkdir -p /{place}/pr")

@@ -35,7 +35,9 @@ COLOURS = (
 def exit_code(diagnosis: Diagnosis, gathered: Gathered) -> int:
     """What is unsafe counts most; then that not everything could be looked at. What passes by itself, or is as it should be, is no
     reason to call anybody."""
-    worst = max((finding.severity for finding in diagnosis.findings if not (finding.passes or finding.is_meant)), default=None)
+    worst = max(
+        (finding.severity for finding in diagnosis.findings if not (finding.passes or finding.is_meant)), default=None
+    )
     if worst is not None and worst >= Severity.UNSAFE:
         return UNSAFE
     return UNSEEN if gathered.unseen else SOUND if worst is None else WARNED
@@ -43,7 +45,11 @@ def exit_code(diagnosis: Diagnosis, gathered: Gathered) -> int:
 
 def verdict(diagnosis: Diagnosis, gathered: Gathered) -> str:
     """One line."""
-    counts = Counter(finding.severity for finding in diagnosis.findings if not (finding.is_down or finding.passes or finding.is_meant))
+    counts = Counter(
+        finding.severity
+        for finding in diagnosis.findings
+        if not (finding.is_down or finding.passes or finding.is_meant)
+    )
     parts = []
     if down := sum(finding.is_down for finding in diagnosis.findings):
         parts.append(f"{_number(down, 'thing is', 'things are')} down")
@@ -56,7 +62,10 @@ def verdict(diagnosis: Diagnosis, gathered: Gathered) -> str:
     if counts[Severity.ADVICE]:
         parts.append(_number(counts[Severity.ADVICE], "piece of advice", "pieces of advice"))
     if passing := sum(finding.passes for finding in diagnosis.findings):
-        parts += [*([] if parts else ["nothing is missing"]), _number(passing, "thing is under way", "things are under way")]
+        parts += [
+            *([] if parts else ["nothing is missing"]),
+            _number(passing, "thing is under way", "things are under way"),
+        ]
     if meant := sum(finding.is_meant for finding in diagnosis.findings):
         parts += [*([] if parts else ["nothing is missing"]), _number(meant, "thing to know", "things to know")]
     if diagnosis.accepted:

@@ -78,13 +78,17 @@ class Guest(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def addresses_of(settings: Settings, node: str) -> tuple[str, ...]:
-    return tuple(link.addresses[node] for link in settings.links if not isinstance(link, SerialLink) and node in link.addresses)
+    return tuple(
+        link.addresses[node] for link in settings.links if not isinstance(link, SerialLink) and node in link.addresses
+    )
 
 
 class Listener:
     """Serves one invitation; `say` gets a line about everything that happens."""
 
-    def __init__(self, invitation: Invitation, guests: Sequence[Guest], text: str, key: Carried, say: Callable[[str], None]) -> None:
+    def __init__(
+        self, invitation: Invitation, guests: Sequence[Guest], text: str, key: Carried, say: Callable[[str], None]
+    ) -> None:
         self._invitation = invitation
         self._guests = {guest.code: guest for guest in guests}
         self._text = text
@@ -168,7 +172,9 @@ class Listener:
             why = f"the code is good for {guest.name} at {places} only; give this machine that address, and `quorate join` from there"
             await talk.send(enrolment.Refusal(why=why, addresses=guest.addresses))
             return
-        offered = enrolment.Configuration(text=self._text, invited=(guest.name,), keys=self._key.marks, wall_ms=int(time.time() * 1000))
+        offered = enrolment.Configuration(
+            text=self._text, invited=(guest.name,), keys=self._key.marks, wall_ms=int(time.time() * 1000)
+        )
         await talk.send(offered)
         try:
             choice = await talk.receive(enrolment.Choice)
@@ -204,16 +210,17 @@ def is_among(peer: str, addresses: Collection[str]) -> bool:
     return any(plain == ipaddress.ip_address(each.partition("%")[0]) for each in addresses)
 
 
-# ---- the command ----------------------------------------------------------------------------------------------------
-
-
 @click.command()
 @click.argument("nodes", nargs=-1, metavar="[NODE ...]")
 @click.option(
     "--minutes", type=click.IntRange(1, 1440), default=10, show_default=True, help="How many minutes the code is valid."
 )
 @click.option(
-    "--port", type=click.IntRange(1, 65535), default=enrolment.PORT, show_default=True, help="The TCP port to listen on."
+    "--port",
+    type=click.IntRange(1, 65535),
+    default=enrolment.PORT,
+    show_default=True,
+    help="The TCP port to listen on.",
 )
 @config_option
 def invite(nodes: tuple[str, ...], minutes: int, port: int, config: str | None) -> int:
@@ -250,8 +257,13 @@ def hold(settings: Settings, text: str, named: Sequence[str], minutes: int, port
     invitation = Invitation(invited(settings, named, up))
     codes = {name: enrolment.new_code(secrets.choice) for name in invitation.waiting}
     if apart := [name for name in codes if not addresses_of(settings, name)]:
-        raise CommandFailed(Exit.CONFIG, f"no link of {' and '.join(apart)} is a network: copy quorate.toml and the key by hand")
-    guests = [Guest(name=name, code=enrolment.read_code(code), addresses=addresses_of(settings, name)) for name, code in codes.items()]
+        raise CommandFailed(
+            Exit.CONFIG, f"no link of {' and '.join(apart)} is a network: copy quorate.toml and the key by hand"
+        )
+    guests = [
+        Guest(name=name, code=enrolment.read_code(code), addresses=addresses_of(settings, name))
+        for name, code in codes.items()
+    ]
 
     def ready(address: str) -> None:
         there = address if port == enrolment.PORT else f"--port {port} {address}"
@@ -261,7 +273,9 @@ def hold(settings: Settings, text: str, named: Sequence[str], minutes: int, port
                 click.echo(f"    quorate join {there}\n\nand this code when it asks:\n\n    {code}\n")
             else:  # scripts take the whole line from here
                 click.echo(f"    quorate join {there} {code}\n")
-        click.echo("Each code gives the cluster's key to its node, once and at the node's own address. Ctrl-C ends the invitation.")
+        click.echo(
+            "Each code gives the cluster's key to its node, once and at the node's own address. Ctrl-C ends the invitation."
+        )
 
     listener = Listener(invitation, guests, text, key, click.echo)
     try:

@@ -78,7 +78,9 @@ def judge(offered: enrolment.Configuration, wishes: Wishes, is_local: Callable[[
     against = list(_of_another(settings, wishes.target, former, offered.keys))
     if against and not wishes.force:
         raise CommandFailed(Exit.EXISTS, f"{'; '.join(against)}: --force replaces that (and keeps it as *.old)")
-    return JoinPlan(settings=settings, text=text, former=former if former and former.cluster != settings.cluster else None)
+    return JoinPlan(
+        settings=settings, text=text, former=former if former and former.cluster != settings.cluster else None
+    )
 
 
 def check_clock(offered: enrolment.Configuration, wall_ms: int) -> None:
@@ -139,9 +141,6 @@ def write(plan: JoinPlan, key: str, target: Path) -> None:
             old.unlink(missing_ok=True)
             os.link(path, old)
         write_whole(path, content, mode)
-
-
-# ---- the conversation -----------------------------------------------------------------------------------------------
 
 
 class _Elsewhere(Exception):
@@ -245,14 +244,14 @@ async def _tell(talk: Talk, message: enrolment.Message) -> None:
         await talk.send(message)
 
 
-# ---- the command ----------------------------------------------------------------------------------------------------
-
-
 @click.command()
 @click.argument("address", required=False)
 @click.argument("code", required=False)
 @click.option(
-    "--node", default="", metavar="NAME", help="The name of this node. Default: the node that has an address of this machine."
+    "--node",
+    default="",
+    metavar="NAME",
+    help="The name of this node. Default: the node that has an address of this machine.",
 )
 @click.option(
     "--port",
@@ -262,9 +261,15 @@ async def _tell(talk: Talk, message: enrolment.Message) -> None:
     help="The TCP port on which `quorate invite` listens.",
 )
 @click.option("--key-file", help="The path of the key file. Default: the same as on the other node.")
-@click.option("--state-dir", help="The directory for data that must survive a reboot. Default: the same as on the other node.")
+@click.option(
+    "--state-dir", help="The directory for data that must survive a reboot. Default: the same as on the other node."
+)
 @click.option("--run-dir", help="The directory for sockets. Default: the same as on the other node.")
-@click.option("--config", metavar="PATH", help="The quorate.toml to write. Default: $QUORATE_CONFIG, else the file in /etc/quorate.")
+@click.option(
+    "--config",
+    metavar="PATH",
+    help="The quorate.toml to write. Default: $QUORATE_CONFIG, else the file in /etc/quorate.",
+)
 @click.option("--force", is_flag=True, help="Replace the files of another cluster.")
 def join(
     address: str | None,
@@ -290,7 +295,10 @@ def join(
                 Exit.USAGE, "`quorate invite`, on a node that has its files, prints the line to type here"
             )
         if code:
-            click.echo("warning: every user of this machine can see a code in a command line; leave it out, and it is asked for", err=True)
+            click.echo(
+                "warning: every user of this machine can see a code in a command line; leave it out, and it is asked for",
+                err=True,
+            )
         try:
             secret = enrolment.read_code(code or _asked_for())
         except ValueError as error:
@@ -316,7 +324,9 @@ def join(
 def _asked_for() -> str:
     """Read the code from the terminal, which does not show it, or else the first line of standard input. Raises CommandFailed without
     any."""
-    typed: str = click.prompt("Code", hide_input=True, err=True) if sys.stdin.isatty() else sys.stdin.readline(_LINE_MAX)
+    typed: str = (
+        click.prompt("Code", hide_input=True, err=True) if sys.stdin.isatty() else sys.stdin.readline(_LINE_MAX)
+    )
     if not typed.strip():
         raise CommandFailed(
             Exit.USAGE,

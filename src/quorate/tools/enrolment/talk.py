@@ -54,7 +54,9 @@ class Talk:
                 "or copy quorate.toml and the key file by hand"
             ) from None
         if magic != LANGUAGE.magic:
-            raise OtherVersion("it does not speak as an invitation of this version does; install the same quorate on both machines")
+            raise OtherVersion(
+                "it does not speak as an invitation of this version does; install the same quorate on both machines"
+            )
         self._bytes_max = enrolment.ANSWER_BYTES_MAX
         self._seal = caller.finish(magic + await self._exactly(HELLO_BYTES - MAGIC_BYTES))
 

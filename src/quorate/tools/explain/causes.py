@@ -38,9 +38,13 @@ def explain(done: Schedule, rsc: Resource, asked: frozenset[int] = frozenset()) 
     chosen = rsc.assigned
     is_stopped = chosen is None or rsc.next_role <= Role.STOPPED
     result = Explanation(
-        resource=rsc.id, role=rsc.role.text, running_on=[node.name for node in rsc.running_on],
-        next_role=rsc.next_role.text, node=chosen.name if chosen is not None and not is_stopped else None,
-        score=rsc.allowed.get(chosen.index) if chosen is not None else None)
+        resource=rsc.id,
+        role=rsc.role.text,
+        running_on=[node.name for node in rsc.running_on],
+        next_role=rsc.next_role.text,
+        node=chosen.name if chosen is not None and not is_stopped else None,
+        score=rsc.allowed.get(chosen.index) if chosen is not None else None,
+    )
     recorded = _recorded(ws, rsc)
     for node in _nodes_for(ws, rsc):
         result.nodes.append(_view(ws, rsc, node, None if is_stopped else chosen, recorded))
@@ -58,7 +62,10 @@ def explain(done: Schedule, rsc: Resource, asked: frozenset[int] = frozenset()) 
     if rsc.next_role is Role.UNPROMOTED and rsc.enclosing_clone is not None:
         result.not_promoted = list(stopped.why_not_promoted(ws, rsc.enclosing_clone))
     result.blocked = list(stopped.blocked(ws, rsc))
-    named = {(each.subject, each.node) for each in (*result.blocked, *(cause for view in result.nodes for cause in view.because))}
+    named = {
+        (each.subject, each.node)
+        for each in (*result.blocked, *(cause for view in result.nodes for cause in view.because))
+    }
     result.failures = [each for each in explanation.failures_of(rsc) if (each.subject, each.node) not in named]
     return result
 
@@ -67,7 +74,11 @@ def _nodes_for(ws: WorkingSet, rsc: Resource) -> list[Node]:
     """The nodes for which a resource's place is explained. The container of a bundle is there for its own instance, and this runs nowhere
     else. That needs no reason."""
     bundle = rsc.top_with_bundle.bundle
-    own = [each.node for each in bundle.replicas if each.child is rsc and each.node is not None] if bundle is not None else []
+    own = (
+        [each.node for each in bundle.replicas if each.child is rsc and each.node is not None]
+        if bundle is not None
+        else []
+    )
     usual = own or [node for node in ws.ordered_nodes if not node.is_bundle_node]
     return [node for node in ws.ordered_nodes if node in usual or node in rsc.running_on or node is rsc.assigned]
 
@@ -80,7 +91,12 @@ def _needed(done: Schedule, rsc: Resource, view: Explanation, asked: frozenset[i
     if view.node is None or not will_run(rsc):
         names += _around(rsc)
     if view.node is None:
-        names += [each.resource for node in view.nodes for each in node.because if each.kind == "colocation" and _forbids(each)]
+        names += [
+            each.resource
+            for node in view.nodes
+            for each in node.because
+            if each.kind == "colocation" and _forbids(each)
+        ]
     for name in dict.fromkeys(names):
         other = ws.resource_by_id.get(name or "")
         parts = [] if other is None or stopped.is_within(rsc, other) else list(primitives(other))
@@ -97,7 +113,9 @@ def _needed(done: Schedule, rsc: Resource, view: Explanation, asked: frozenset[i
 def _around(rsc: Resource) -> list[str]:
     """What is around a resource that runs inside a bundle: its container, and the connection into it."""
     bundle = rsc.top_with_bundle.bundle
-    replicas = [each for each in bundle.replicas if each.child is rsc] if bundle is not None and bundle.has_our_daemon else []
+    replicas = (
+        [each for each in bundle.replicas if each.child is rsc] if bundle is not None and bundle.has_our_daemon else []
+    )
     return [part.id for each in replicas for part in (each.container, each.remote) if part is not None]
 
 
@@ -163,8 +181,14 @@ def _value(ws: WorkingSet, rsc: Resource, reason: Reason) -> Iterator[Because]:
     kind, subject, score = kind_of(reason.cause), reason.subject, reason.score
     if isinstance(subject, Colocation):
         other = subject.primary if stopped.is_within(rsc, subject.dependent) else subject.dependent
-        yield Because(kind=kind, subject=subject.id, resource=other.id, node=node, score=score,
-                      detail=None if subject.explicit else "implied")
+        yield Because(
+            kind=kind,
+            subject=subject.id,
+            resource=other.id,
+            node=node,
+            score=score,
+            detail=None if subject.explicit else "implied",
+        )
     elif isinstance(subject, Resource):
         yield Because(kind=kind, subject=subject.id, resource=subject.id, node=node, score=score)
     elif reason.cause is Cause.STICKINESS:
@@ -172,12 +196,20 @@ def _value(ws: WorkingSet, rsc: Resource, reason: Reason) -> Iterator[Because]:
     elif reason.cause is Cause.FAIL_COUNT:
         failed = ws.resource_by_id.get(str(subject), rsc)
         count = fail_count(ws, ws.nodes[reason.node], failed).count
-        yield Because(kind=kind, subject=f"fail-count-{fail_name(failed)}", resource=fail_name(failed), node=node, score=score,
-                      detail=f"{_number(count)} of migration-threshold {_number(failed.migration_threshold)}")
+        yield Because(
+            kind=kind,
+            subject=f"fail-count-{fail_name(failed)}",
+            resource=fail_name(failed),
+            node=node,
+            score=score,
+            detail=f"{_number(count)} of migration-threshold {_number(failed.migration_threshold)}",
+        )
         yield from explanation.newest_failures(explanation.kin(failed), reason.node)
     elif reason.cause is Cause.FAILURE:
         parts, others = explanation.kin(rsc), primitives(rsc.top)
-        found = newest_failures(parts, reason.node) or newest_failures(parts, None) or newest_failures(others, reason.node)
+        found = (
+            newest_failures(parts, reason.node) or newest_failures(parts, None) or newest_failures(others, reason.node)
+        )
         yield from found or [Because(kind=kind, subject=str(subject), resource=rsc.id, node=node, score=score)]
     elif reason.cause is Cause.LOCATION and node is not None:
         if explanation.constraint(ws, str(subject)) is None:  # the strategy for the health of nodes
@@ -205,8 +237,9 @@ def _node_state(node: Node) -> Iterator[Because]:
     if not node.online:
         yield Because(kind=kind_of(Cause.NODE_OFFLINE), node=node.name)
     if node.standby:
-        yield Because(kind=kind_of(Cause.STANDBY), subject="on-fail=standby" if node.standby_onfail else "standby",
-                      node=node.name)
+        yield Because(
+            kind=kind_of(Cause.STANDBY), subject="on-fail=standby" if node.standby_onfail else "standby", node=node.name
+        )
     if node.maintenance:
         yield Because(kind=kind_of(Cause.MAINTENANCE), subject="maintenance", node=node.name)
     if node.shutdown:

@@ -86,7 +86,9 @@ def prefer(resource: str, node: str, score: int) -> Callable[[etree._Element], N
     def apply(root: etree._Element) -> None:
         constraints = root.find("configuration/constraints")
         if constraints is not None:
-            etree.SubElement(constraints, "rsc_location", {"id": IMPLIED, "rsc": resource, "node": node, "score": str(score)})
+            etree.SubElement(
+                constraints, "rsc_location", {"id": IMPLIED, "rsc": resource, "node": node, "score": str(score)}
+            )
 
     return apply
 
@@ -107,7 +109,9 @@ def with_device(root: etree._Element) -> None:
     """A fence device that works."""
     resources = root.find("configuration/resources")
     if resources is not None:
-        etree.SubElement(resources, "primitive", {"id": f"{IMPLIED}-device", "class": "stonith", "type": "fence_ipmilan"})
+        etree.SubElement(
+            resources, "primitive", {"id": f"{IMPLIED}-device", "class": "stonith", "type": "fence_ipmilan"}
+        )
 
 
 def standby(ws: WorkingSet, node: str, on: bool) -> Callable[[etree._Element], None]:
@@ -142,7 +146,9 @@ def online(ws: WorkingSet, root: etree._Element, node: str) -> None:
 def clean(ws: WorkingSet, root: etree._Element, rsc: Resource, node: str) -> None:
     names = {fail_name(part) for part in primitives(rsc)}
     histories = {part.history_id for part in primitives(rsc)} | names
-    running = {part.history_id: part.role for part in primitives(rsc) if any(each.name == node for each in part.running_on)}
+    running = {
+        part.history_id: part.role for part in primitives(rsc) if any(each.name == node for each in part.running_on)
+    }
     for state in root.iterfind("status/node_state"):
         if state.get("uname") != node:
             continue
@@ -165,6 +171,18 @@ def _probed(history: etree._Element, role: Role) -> None:
         history.remove(entry)
     name, rc = history.get("id", ""), "8" if role is Role.PROMOTED else "0"
     key = f"1:1:{rc}:{IMPLIED}"
-    etree.SubElement(history, "lrm_rsc_op", {
-        "id": f"{name}_last_0", "operation_key": f"{name}_monitor_0", "operation": "monitor", "interval": "0", "call-id": "1",
-        "rc-code": rc, "op-status": "0", "transition-key": key, "transition-magic": f"0:{rc};{key}"})
+    etree.SubElement(
+        history,
+        "lrm_rsc_op",
+        {
+            "id": f"{name}_last_0",
+            "operation_key": f"{name}_monitor_0",
+            "operation": "monitor",
+            "interval": "0",
+            "call-id": "1",
+            "rc-code": rc,
+            "op-status": "0",
+            "transition-key": key,
+            "transition-magic": f"0:{rc};{key}",
+        },
+    )

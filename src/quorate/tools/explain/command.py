@@ -60,16 +60,27 @@ def standstill(call: Invocation, file: str | None) -> tuple[protocol.Waiting, ..
 
 def moment(call: Invocation, root: etree._Element, file: str | None) -> LocalTime:
     recorded, now = root.get("execution-date"), call.now()
-    return LocalTime(int(recorded), now.zone) if file is not None and recorded is not None and recorded.isdecimal() else now
+    return (
+        LocalTime(int(recorded), now.zone)
+        if file is not None and recorded is not None and recorded.isdecimal()
+        else now
+    )
 
 
 def answer(
-    root: etree._Element, now: int, name: str, node: str | None, as_json: bool, waiting: tuple[protocol.Waiting, ...] = ()
+    root: etree._Element,
+    now: int,
+    name: str,
+    node: str | None,
+    as_json: bool,
+    waiting: tuple[protocol.Waiting, ...] = (),
 ) -> str:
     """The whole output. CommandFailed(NOSUCH) for a name that names nothing. Where the scheduler fails, it would fail here, too."""
     if any(each.code == "scheduler" for each in waiting):
         if as_json:
-            return json.dumps({"resource": name, "primitives": [], "moves": [], "messages": [], "waiting": _plain(waiting)}, indent=2)
+            return json.dumps(
+                {"resource": name, "primitives": [], "moves": [], "messages": [], "waiting": _plain(waiting)}, indent=2
+            )
         return "\n".join([f"{name}: nothing can be planned for it", *(f"! {each.text}" for each in waiting)])
     done = schedule(root, now, explained=True)
     ws = done.working_set
@@ -90,9 +101,16 @@ def answer(
         if node is not None:
             for view in shown:
                 view["nodes"] = [one for one in view["nodes"] if one["node"] == node or one["verdict"] == "chosen"]
-        return json.dumps({"resource": name, "primitives": shown, "moves": [msgspec.to_builtins(one) for one in found],
-                           "messages": [f"{message.level}: {message.text}" for message in done.messages],
-                           "waiting": _plain(waiting)}, indent=2)
+        return json.dumps(
+            {
+                "resource": name,
+                "primitives": shown,
+                "moves": [msgspec.to_builtins(one) for one in found],
+                "messages": [f"{message.level}: {message.text}" for message in done.messages],
+                "waiting": _plain(waiting),
+            },
+            indent=2,
+        )
     return "\n".join(map(one_line, [*text.lines(name, views, found, node), *(f"! {each.text}" for each in waiting)]))
 
 
@@ -124,7 +142,9 @@ def _with_members(root: etree._Element, resource: str) -> list[str]:
 @click.argument("resource", required=False)
 @click.option("-N", "--node", help="Say only why RESOURCE is not on this node, and what would move it there.")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
-@click.option("-x", "--xml-file", "file", help="Use the CIB in this file instead of the cluster's ('-': standard input).")
+@click.option(
+    "-x", "--xml-file", "file", help="Use the CIB in this file instead of the cluster's ('-': standard input)."
+)
 def explain(resource: str | None, node: str | None, as_json: bool, file: str | None) -> None:
     """Explain why RESOURCE runs where it does, or why it does not run. Without RESOURCE: how all of them stand, what is wrong first.
 
@@ -135,7 +155,12 @@ def explain(resource: str | None, node: str | None, as_json: bool, file: str | N
     try:
         root = read_cib(call, file)
         now, reply = moment(call, root, file), status(call, file)
-        if resource is not None and reply is not None and reply.configuration_synced and root.find("status/node_state") is None:
+        if (
+            resource is not None
+            and reply is not None
+            and reply.configuration_synced
+            and root.find("status/node_state") is None
+        ):
             raise CommandFailed(Exit.INSUFFICIENT_PRIV, in_words(say("cluster.nodes-hidden")))
         if resource is None:
             from .overview import overview  # with the doctor, which the other answers do not need

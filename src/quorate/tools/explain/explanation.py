@@ -77,7 +77,6 @@ def kind_of(cause: Cause) -> str:
 FAILURE = kind_of(Cause.FAILURE)
 
 
-# ---- failures --------------------------------------------------------------------------------------------------------
 # What has failed, as causes: which operation, where, and whether it would fail again.
 # Instances of an anonymous clone share their failures: what has failed on a node keeps all of them from it.
 
@@ -109,8 +108,13 @@ def failures_of(rsc: Resource) -> list[Because]:
 
 
 def failure(rsc: Resource, operation: Operation) -> Because:
-    because = Because(kind=kind_of(Cause.FAILURE), subject=operation.key, resource=rsc.id, node=operation.node.name,
-                      lasts=operation.xml.get("rc-code") in LASTING_CODES)  # fmt: skip
+    because = Because(
+        kind=kind_of(Cause.FAILURE),
+        subject=operation.key,
+        resource=rsc.id,
+        node=operation.node.name,
+        lasts=operation.xml.get("rc-code") in LASTING_CODES,
+    )
     return because_of(because, ending(operation))
 
 
@@ -124,7 +128,6 @@ def ending(operation: Operation) -> Sentence:
     return say("reasons.rc-why", rc=rc, why=why) if why else say("reasons.rc", rc=rc)
 
 
-# ---- what stands behind a cause --------------------------------------------------------------------------------------
 # What stands behind a cause: the attribute a rule looks at, a node's health, the capacity that is short, the score that is missing.
 # Each answer is a few words with the values of the moment ("pingd is 0"); who asks puts them beside the cause.
 
@@ -146,14 +149,24 @@ def attributes_behind(ws: WorkingSet, identifier: str, node: Node) -> str | None
         if rule is None or not evaluate_rule(rule, given):
             continue
         names = [one.get("attribute") or "" for one in rule.iter("expression") if evaluate_condition(one, given)]
-        found += [_value(name, node) for name in (*names, rule.get("score-attribute") or "") if name and not name.startswith("#")]
+        found += [
+            _value(name, node)
+            for name in (*names, rule.get("score-attribute") or "")
+            if name and not name.startswith("#")
+        ]
     return ", ".join(dict.fromkeys(found)) or None
 
 
 def health_behind(node: Node) -> str | None:
     """All health attributes that are not green."""
-    return ", ".join(_value(name, node) for name, value in sorted(node.attributes.items())
-                     if name.startswith(HEALTH) and value not in ("green", "0")) or None  # fmt: skip
+    return (
+        ", ".join(
+            _value(name, node)
+            for name, value in sorted(node.attributes.items())
+            if name.startswith(HEALTH) and value not in ("green", "0")
+        )
+        or None
+    )
 
 
 def _value(name: str, node: Node) -> str:
@@ -169,7 +182,11 @@ def shortage(rsc: Resource, node: Node) -> str | None:
             needs[name] = needs.get(name, 0) + amount
             if part.assigned is node and name in left:
                 left[name] += amount
-    short = [f"{name}: {amount} needed, {left.get(name, 0)} left" for name, amount in sorted(needs.items()) if amount > left.get(name, 0)]
+    short = [
+        f"{name}: {amount} needed, {left.get(name, 0)} left"
+        for name, amount in sorted(needs.items())
+        if amount > left.get(name, 0)
+    ]
     return ", ".join(short) or None
 
 
@@ -186,7 +203,9 @@ def missing(ws: WorkingSet, identifier: str) -> tuple[str, int, str] | None:
 
 def no_promotion(ws: WorkingSet, clone: Resource) -> Iterator[tuple[str, str]]:
     """(attribute, words) when the agents' scores are why nothing is promoted."""
-    placed = [(part, part.assigned) for child in clone.children for part in primitives(child) if part.assigned is not None]
+    placed = [
+        (part, part.assigned) for child in clone.children for part in primitives(child) if part.assigned is not None
+    ]
     scores = {node.name: agents_score(ws, part, node) for part, node in placed}
     names = ", ".join(dict.fromkeys(f"master-{strip_instance(part.id)}" for part, _ in placed))
     if scores and all(score is None for score in scores.values()):

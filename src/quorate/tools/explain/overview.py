@@ -25,7 +25,17 @@ from quorate.model.words import in_words
 from . import causes, text
 from .explanation import FAILURE
 
-_ORDER: tuple[State, ...] = ("failed", "stopped", "unknown", "blocked", "partly", "stopping", "starting", "running", "disabled")
+_ORDER: tuple[State, ...] = (
+    "failed",
+    "stopped",
+    "unknown",
+    "blocked",
+    "partly",
+    "stopping",
+    "starting",
+    "running",
+    "disabled",
+)
 
 
 class OverviewLine(msgspec.Struct, frozen=True, kw_only=True):
@@ -46,8 +56,15 @@ def overview(root: etree._Element, now: int, reply: StatusReply | None, as_json:
     found = [] if _is_hidden(points) else list(resources(schedule(root, now, explained=True)))
     left = [in_words(sentence) for sentence in left_running.among(reply.sentences if reply is not None else ())]
     if as_json:
-        said = [{"code": point.code, "level": point.level, "text": in_words(in_full(point, now)), "commands": list(point.commands)}
-                for point in points]
+        said = [
+            {
+                "code": point.code,
+                "level": point.level,
+                "text": in_words(in_full(point, now)),
+                "commands": list(point.commands),
+            }
+            for point in points
+        ]
         whole = {"points": said, "resources": [msgspec.to_builtins(each) for each in found]}
         return json.dumps(whole | ({"left_running": left} if left else {}), indent=2)
     return "\n".join(map(one_line, (*_lines(points, found, now), *left)))
@@ -74,8 +91,14 @@ def _line(done: Schedule, rsc: Resource, state: State) -> OverviewLine:
     nodes = tuple(f"{name} (promoted)" if name in promoted else name for name in names)
     failed_on = dict.fromkeys(each.node.name for part in parts for each in part.failures if each.node.name not in names)
     is_well = state == "running" and serves(rsc)
-    return OverviewLine(resource=rsc.id, state=state, serves=serves(rsc), nodes=nodes, cause="" if is_well else _cause(done, parts),
-                failed_on=tuple(failed_on))
+    return OverviewLine(
+        resource=rsc.id,
+        state=state,
+        serves=serves(rsc),
+        nodes=nodes,
+        cause="" if is_well else _cause(done, parts),
+        failed_on=tuple(failed_on),
+    )
 
 
 def _cause(done: Schedule, parts: list[Resource]) -> str:
@@ -105,13 +128,23 @@ def _lines(points: tuple[Point, ...], found: list[OverviewLine], now: int) -> It
     width = max((len(each.resource) for each in found), default=0)
     for each in found:
         yield f"{each.resource:{width}}  {_standing(each)}"
-    yield "`quorate explain NAME` says more of one, and what would change it." if found else "No resource is configured."
+    yield (
+        "`quorate explain NAME` says more of one, and what would change it." if found else "No resource is configured."
+    )
 
 
 def _standing(line: OverviewLine) -> str:
     where = f" on {', '.join(line.nodes)}" if line.nodes else ""
     failed = f"; it has failed on {', '.join(line.failed_on)}" if line.failed_on else ""
-    words = {"running": f"runs{where}{failed}", "partly": f"runs{where}, and not everywhere", "starting": f"is starting{where}",
-             "stopping": f"is stopping{where}", "blocked": f"is blocked{where}", "unknown": f"was{where}, which is lost",
-             "disabled": "is stopped on purpose", "failed": "has failed", "stopped": "does not run"}  # fmt: skip
+    words = {
+        "running": f"runs{where}{failed}",
+        "partly": f"runs{where}, and not everywhere",
+        "starting": f"is starting{where}",
+        "stopping": f"is stopping{where}",
+        "blocked": f"is blocked{where}",
+        "unknown": f"was{where}, which is lost",
+        "disabled": "is stopped on purpose",
+        "failed": "has failed",
+        "stopped": "does not run",
+    }
     return f"{words[line.state]}: {line.cause}" if line.cause and line.state != "disabled" else words[line.state]

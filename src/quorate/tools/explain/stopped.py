@@ -23,7 +23,9 @@ _STOPPED_BY_FAILURE = {"on-fail=stop": "on-fail=stop", "remote reset": "reconnec
 
 def held_stopped(rsc: Resource) -> Resource | None:
     """The resource itself, or what it is in, whose target role keeps it stopped."""
-    return next((here for here in holders(rsc) if here.target_role is Role.STOPPED and here.meta.get("target-role")), None)
+    return next(
+        (here for here in holders(rsc) if here.target_role is Role.STOPPED and here.meta.get("target-role")), None
+    )
 
 
 def holders(rsc: Resource) -> Iterator[Resource]:
@@ -64,11 +66,17 @@ def why_stopped(ws: WorkingSet, rsc: Resource, view: Explanation) -> Iterator[Be
             yield Because(kind=kind_of(Cause.CLONE_LIMIT), subject="clone-max", resource=rsc.parent.id, score=limit)
             told = True
     if any(reason.cause is Cause.OPTION for reason in rsc.reasons) and not ws.stop_all:
-        yield from (Because(kind="option", subject=str(reason.subject)) for reason in rsc.reasons if reason.cause is Cause.OPTION)
+        yield from (
+            Because(kind="option", subject=str(reason.subject))
+            for reason in rsc.reasons
+            if reason.cause is Cause.OPTION
+        )
         told = True
     if not told or rsc.assigned is None:
         if ws.fencing_enabled and not ws.have_fencing_device:
-            yield Because(kind=kind_of(Cause.FENCING), subject="fencing-enabled", detail="no fencing device is configured")
+            yield Because(
+                kind=kind_of(Cause.FENCING), subject="fencing-enabled", detail="no fencing device is configured"
+            )
         if not told and all(node.verdict in ("forbidden", "unavailable") for node in view.nodes):
             yield _ruled_out(rsc, view) or Because(kind=kind_of(Cause.NO_NODE))
         for holder in holders(rsc):
@@ -88,8 +96,12 @@ def _stopped_by_failure(rsc: Resource) -> Because | None:
     for reason in rsc.reasons:
         if reason.cause is Cause.TARGET_ROLE and reason.subject in _STOPPED_BY_FAILURE:
             last = explanation.newest_failures(explanation.kin(rsc), None)
-            return Because(kind="on-fail", subject=_STOPPED_BY_FAILURE[str(reason.subject)], resource=rsc.id,
-                           node=last[0].node if last else None)
+            return Because(
+                kind="on-fail",
+                subject=_STOPPED_BY_FAILURE[str(reason.subject)],
+                resource=rsc.id,
+                node=last[0].node if last else None,
+            )
     return None
 
 
@@ -101,10 +113,14 @@ def _ruled_out(rsc: Resource, view: Explanation) -> Because | None:
         last = [found[0] for found in failed]
         if len({(each.subject, each.node) for each in last}) == 1 < len(last):  # once, and this counts for all nodes
             return max(last, key=lambda each: len(each.detail or ""))
-        newest = max(rsc.failures, key=lambda each: (each.task == "stop", each.last_change or 0), default=None)  # as the verdict has it
+        newest = max(
+            rsc.failures, key=lambda each: (each.task == "stop", each.last_change or 0), default=None
+        )  # as the verdict has it
         behind = next((each for each in last if newest is not None and each.node == newest.node.name), last[0])
         return Because(kind="failed", resource=rsc.id, behind=behind)
-    banned = [[each for each in node.because if each.kind == "location" and each.score == -INFINITY] for node in open_nodes]
+    banned = [
+        [each for each in node.because if each.kind == "location" and each.score == -INFINITY] for node in open_nodes
+    ]
     if banned and all(banned):
         names = dict.fromkeys(each.subject or "" for found in banned for each in found[:1])
         return Because(kind="forbidden", subject=", ".join(names), resource=rsc.id)
@@ -148,8 +164,12 @@ def why_not_promoted(ws: WorkingSet, clone: Resource) -> Iterator[Because]:
 
 
 def _ticket(constraint: TicketConstraint) -> Because:
-    return Because(kind=kind_of(Cause.TICKET), subject=constraint.id, resource=constraint.ticket.id,
-                   detail="in standby" if constraint.ticket.granted else "not granted")
+    return Because(
+        kind=kind_of(Cause.TICKET),
+        subject=constraint.id,
+        resource=constraint.ticket.id,
+        detail="in standby" if constraint.ticket.granted else "not granted",
+    )
 
 
 def _frozen(rsc: Resource) -> Because | None:
@@ -174,14 +194,29 @@ def why_not_started(ws: WorkingSet, rsc: Resource) -> Iterator[Because]:
     around = list(holders(rsc))
     for ordering in ws.orderings:
         gate = ordering.first
-        if ordering.then_rsc in around and gate is not None and gate.task.startswith("clone-one-or-more:") and not gate.flags & RUNNABLE:
+        if (
+            ordering.then_rsc in around
+            and gate is not None
+            and gate.task.startswith("clone-one-or-more:")
+            and not gate.flags & RUNNABLE
+        ):
             lack = explanation.missing(ws, ordering.constraint or "")
             if lack is not None:
-                yield Because(kind=kind_of(Cause.ORDERING), subject=ordering.constraint, resource=lack[0], score=lack[1], detail=lack[2])
+                yield Because(
+                    kind=kind_of(Cause.ORDERING),
+                    subject=ordering.constraint,
+                    resource=lack[0],
+                    score=lack[1],
+                    detail=lack[2],
+                )
                 told = True
         if ordering.then_rsc not in around or ordering.first_rsc is None or ordering.first_rsc in around:
             continue
-        if ordering.constraint is None or ordering.then_key is None or not ordering.then_key.endswith(("_start_0", "_promote_0")):
+        if (
+            ordering.constraint is None
+            or ordering.then_key is None
+            or not ordering.then_key.endswith(("_start_0", "_promote_0"))
+        ):
             continue
         if any(not action.flags & RUNNABLE for action in find_actions(ordering.first_rsc, ordering.first_key or "")):
             yield Because(kind=kind_of(Cause.ORDERING), subject=ordering.constraint, resource=ordering.first_rsc.id)
@@ -210,8 +245,12 @@ def blocked(ws: WorkingSet, rsc: Resource) -> Iterator[Because]:
     elif not rsc.managed and (found := unmanaged(ws, rsc)) is not None:
         yield found
     if len(rsc.running_on) > 1:
-        yield Because(kind=kind_of(Cause.MULTIPLE_ACTIVE), subject=f"multiple-active={rsc.multiple_active.value}",
-                      resource=rsc.id, detail=", ".join(node.name for node in rsc.running_on))
+        yield Because(
+            kind=kind_of(Cause.MULTIPLE_ACTIVE),
+            subject=f"multiple-active={rsc.multiple_active.value}",
+            resource=rsc.id,
+            detail=", ".join(node.name for node in rsc.running_on),
+        )
 
 
 def unmanaged(ws: WorkingSet, rsc: Resource) -> Because | None:

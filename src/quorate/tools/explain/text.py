@@ -36,7 +36,9 @@ def _tried(trial: Trial, outcome: str) -> Iterator[str]:
 
 def _outcome(trial: Trial) -> str:
     opened = f"; {', '.join(trial.opens)} would be open to it again" if trial.opens else ""
-    return f"{', '.join(trial.places) or 'stopped'}{'; the cluster would act on it again' if trial.frees else ''}{opened}"
+    return (
+        f"{', '.join(trial.places) or 'stopped'}{'; the cluster would act on it again' if trial.frees else ''}{opened}"
+    )
 
 
 def _one(view: Explanation, node: str | None) -> Iterator[str]:
@@ -61,7 +63,9 @@ def first_line(view: Explanation) -> str:
     will = f"{view.next_role} on {view.node}" if view.node is not None and not view.not_running else "Stopped"
     will = now if any(because.kind == "waiting" for because in view.not_running) else will
     if lost := lost_how(view):
-        return f"{view.resource}: was {now}, which is {lost}{f'; will be {will}' if will not in (now, 'Stopped') else ''}"
+        return (
+            f"{view.resource}: was {now}, which is {lost}{f'; will be {will}' if will not in (now, 'Stopped') else ''}"
+        )
     return f"{view.resource}: is {now}, will be {will}" if now != will else f"{view.resource}: is and stays {now}"
 
 
@@ -144,7 +148,11 @@ def said(cause: Because) -> Sentence:
         case "forbidden":
             return say("why.forbidden", resource=resource, subject=subject)
         case "on-fail":
-            return say("why.reconnect" if subject == "reconnect_interval" else "why.on-fail", subject=subject, resource=resource)
+            return say(
+                "why.reconnect" if subject == "reconnect_interval" else "why.on-fail",
+                subject=subject,
+                resource=resource,
+            )
     found = _of_node(cause.kind, node, subject, detail) or _of_resource(cause, subject, resource, points, detail)
     return found or say("why.other", text=f"{cause.kind}{' ' + subject if subject else ''}{points}{in_words(detail)}")
 
@@ -232,7 +240,11 @@ def said_change(trial: Trial) -> Sentence:
             return say("why.if-quorum")
         case "time":
             seconds = int(subject)
-            return say("why.by-itself", seconds=seconds) if seconds < 120 else say("why.by-itself-later", minutes=seconds // 60)
+            return (
+                say("why.by-itself", seconds=seconds)
+                if seconds < 120
+                else say("why.by-itself-later", minutes=seconds // 60)
+            )
         case "together":
             first, *others = map(said_change, trial.parts)
             for other in others:

@@ -77,7 +77,11 @@ class _Standing(msgspec.Struct, frozen=True):
 
 def _standing(ws: WorkingSet, rsc: Resource | None) -> _Standing:
     parts = list(primitives(rsc)) if rsc is not None else []
-    nodes = {node.name for node in ws.nodes if node_available(node) and any(part.allowed.get(node.index, -1) >= 0 for part in parts)}
+    nodes = {
+        node.name
+        for node in ws.nodes
+        if node_available(node) and any(part.allowed.get(node.index, -1) >= 0 for part in parts)
+    }
     is_held = any(part.blocked or stopped.unmanaged(ws, part) is not None for part in parts)
     count = sum(part.assigned is not None and will_run(part) for part in parts)
     return _Standing(_places(rsc) if rsc is not None else (), count, is_held, frozenset(nodes))
@@ -102,7 +106,9 @@ def moves(done: Schedule, rsc: Resource, views: list[Explanation], now: int, nod
     found: list[Trial] = []
     tried: dict[tuple[str, str, str | None], _Change] = {}
     is_cured = False
-    is_lost = any(at.unclean for part in primitives(rsc) for at in part.running_on)  # neither time nor a wish replaces the fencing
+    is_lost = any(
+        at.unclean for part in primitives(rsc) for at in part.running_on
+    )  # neither time nor a wish replaces the fencing
     if not is_lost and (by_itself := _by_itself(ws, rsc, now, present)) is not None:
         found.append(by_itself)
     for change in _changes(done, rsc, views):
@@ -146,8 +152,16 @@ def _by_itself(ws: WorkingSet, rsc: Resource, now: int, present: _Standing) -> T
 
 def _trial(change: _Change, rsc: Resource, where: tuple[str, ...]) -> Trial:
     remedy = change.remedy if can_be_typed(rsc.id, change.subject, change.resource, change.node or "") else None
-    return Trial(kind=change.kind, subject=change.subject, node=change.node, remedy=remedy, places=where, resource=change.resource,
-                 score=change.score, cause=change.cause)
+    return Trial(
+        kind=change.kind,
+        subject=change.subject,
+        node=change.node,
+        remedy=remedy,
+        places=where,
+        resource=change.resource,
+        score=change.score,
+        cause=change.cause,
+    )
 
 
 def _after(made: Sequence[_Change], ws: WorkingSet, rsc: Resource, now: int) -> _Standing:
@@ -181,7 +195,12 @@ def _changes(done: Schedule, rsc: Resource, views: list[Explanation]) -> Iterato
     """Likeliest first: what stands in the way, also of what the resource needs, then preferences, then the loss of the present node."""
     ws = done.working_set
     assert ws is not None
-    needed = [found for view in views for each in view.not_running if each.kind == "needs" and (found := find(ws, each.resource or ""))]
+    needed = [
+        found
+        for view in views
+        for each in view.not_running
+        if each.kind == "needs" and (found := find(ws, each.resource or ""))
+    ]
     behind = [explain(done, part) for found in needed for part in primitives(found)]
     for view in (*behind, *views):
         for because in view.not_running + view.blocked:
@@ -204,10 +223,18 @@ def _changes(done: Schedule, rsc: Resource, views: list[Explanation]) -> Iterato
                 yield _prefer(rsc, one.node, best - one.score + 1)
     for view in views:
         if view.node is not None:
-            yield _Change("standby", "standby", view.node, f"crm_standby -N {view.node} -v on", changes.standby(ws, view.node, True))
+            yield _Change(
+                "standby",
+                "standby",
+                view.node,
+                f"crm_standby -N {view.node} -v on",
+                changes.standby(ws, view.node, True),
+            )
 
 
-def _against(ws: WorkingSet, rsc: Resource, because: Because, node: str | None, needed: list[Resource]) -> Iterator[_Change]:
+def _against(
+    ws: WorkingSet, rsc: Resource, because: Because, node: str | None, needed: list[Resource]
+) -> Iterator[_Change]:
     """The change that takes one cause away; another resource that is stopped on purpose is started before its constraint is doubted, and
     no constraint is where that resource has only failed (`needed`). What keeps data safe is never to be deleted: of DRBD's ban nothing is
     told, of a ticket how a site gets it."""
@@ -218,9 +245,17 @@ def _against(ws: WorkingSet, rsc: Resource, because: Because, node: str | None, 
         if held is not None:
             yield _meta(held, "target-role", "Started")
     if kind == "health" and node is not None and because.detail:
-        yield _Change("attribute", because.detail, node, f"see why: {because.detail}", lambda root: changes.healthy(root, node))
+        yield _Change(
+            "attribute", because.detail, node, f"see why: {because.detail}", lambda root: changes.healthy(root, node)
+        )
     elif kind == "location" and node is not None and because.detail and subject is not None:
-        yield _Change("attribute", because.detail, node, f"see why: {because.detail}", lambda root: changes.spare(root, subject, node))
+        yield _Change(
+            "attribute",
+            because.detail,
+            node,
+            f"see why: {because.detail}",
+            lambda root: changes.spare(root, subject, node),
+        )
     elif kind == "ticket" and other is not None:
         wish = "--activate" if because.detail == "in standby" else "--grant --force"
         remedy = f"only when no other site has it: crm_ticket --ticket {other} {wish}"
@@ -229,8 +264,13 @@ def _against(ws: WorkingSet, rsc: Resource, because: Because, node: str | None, 
         is_innocent = kind != "location" and held is None and bool(needed)
         element = None if is_innocent else constraint(ws, subject)
         if element is not None and not subject.startswith(BY_FENCING):
-            yield _Change("constraint-removed", subject, None, _lifting(element, subject),
-                          lambda root: changes.remove_constraint(root, subject))
+            yield _Change(
+                "constraint-removed",
+                subject,
+                None,
+                _lifting(element, subject),
+                lambda root: changes.remove_constraint(root, subject),
+            )
     elif kind == "stickiness":
         yield _meta(rsc, "resource-stickiness", "0")
     elif kind in FAILED and node is not None:
@@ -238,30 +278,54 @@ def _against(ws: WorkingSet, rsc: Resource, because: Because, node: str | None, 
     elif kind == "target-role":
         yield _meta(ws.resource_by_id.get(other or "", rsc), "target-role", "Started")
     elif kind == "unmanaged":
-        yield _meta(ws.resource_by_id.get(other or "", rsc), subject or "is-managed", "false" if subject == "maintenance" else "true")
+        yield _meta(
+            ws.resource_by_id.get(other or "", rsc),
+            subject or "is-managed",
+            "false" if subject == "maintenance" else "true",
+        )
     elif kind == "clone-limit" and subject == "clone-max" and other is not None:
         yield _meta(ws.resource_by_id.get(other, rsc), "clone-max", str(len(ws.nodes)))
     elif kind == "standby" and node is not None:
         yield _Change("not-standby", "standby", node, f"crm_standby -N {node} -v off", changes.standby(ws, node, False))
     elif kind == "maintenance" and subject == "maintenance-mode" or kind == "option" and subject is not None:
-        yield _Change("option", f"{subject}=false", None, f"crm_attribute -n {subject} -v false",
-                      lambda root: changes.option(root, subject or "", "false"))
+        yield _Change(
+            "option",
+            f"{subject}=false",
+            None,
+            f"crm_attribute -n {subject} -v false",
+            lambda root: changes.option(root, subject or "", "false"),
+        )
     elif kind == "node-offline" and node is not None:
-        yield _Change("node-online", "node", node, f"start the cluster on {node}", lambda root: changes.online(ws, root, node))
+        yield _Change(
+            "node-online", "node", node, f"start the cluster on {node}", lambda root: changes.online(ws, root, node)
+        )
     elif kind == "quorum":
-        yield _Change("quorum", "have-quorum", None, "bring back enough nodes", lambda root: root.set("have-quorum", "1"))
+        yield _Change(
+            "quorum", "have-quorum", None, "bring back enough nodes", lambda root: root.set("have-quorum", "1")
+        )
     elif kind == "undefended" and subject is not None:
-        yield _Change("option", f"{subject}={ACCEPTED}", None,
-                      f"configure fencing or an arbiter; or accept that it may run twice: crm_attribute -n {subject} -v {ACCEPTED}",
-                      lambda root: changes.option(root, subject or "", ACCEPTED))
+        yield _Change(
+            "option",
+            f"{subject}={ACCEPTED}",
+            None,
+            f"configure fencing or an arbiter; or accept that it may run twice: crm_attribute -n {subject} -v {ACCEPTED}",
+            lambda root: changes.option(root, subject or "", ACCEPTED),
+        )
     elif kind == "fencing" and subject is not None:
-        yield _Change("fencing-device", "fencing", None, "configure a fencing device: `quorate doctor` shows how", changes.with_device)
+        yield _Change(
+            "fencing-device",
+            "fencing",
+            None,
+            "configure a fencing device: `quorate doctor` shows how",
+            changes.with_device,
+        )
 
 
 def _lifting(element: etree._Element, identifier: str) -> str:
     """How a constraint is removed. A ban may have been set for a good reason."""
     is_ban = (element.get("score") or "").upper() == "-INFINITY" or any(
-        (rule.get("score") or "").upper() == "-INFINITY" for rule in element.iterchildren("rule"))
+        (rule.get("score") or "").upper() == "-INFINITY" for rule in element.iterchildren("rule")
+    )
     command, resource = f"crm configure delete {identifier}", element.get("rsc", "")
     if is_ban and identifier.startswith(BY_COMMAND) and can_be_typed(resource):
         command = f"crm_resource --clear -r {resource}"
@@ -279,8 +343,14 @@ def _cleaned(ws: WorkingSet, rsc: Resource, because: Because, node: str) -> Iter
         failed = rsc
     last = explanation.newest_failures(primitives(failed), found.index)
     cause = last[0] if last and last[0].lasts else None
-    yield _Change(CLEANED, failed.id, node, f"crm_resource --cleanup -r {failed.id} -N {node}",
-                  lambda root: changes.clean(ws, root, failed, node), cause=cause)
+    yield _Change(
+        CLEANED,
+        failed.id,
+        node,
+        f"crm_resource --cleanup -r {failed.id} -N {node}",
+        lambda root: changes.clean(ws, root, failed, node),
+        cause=cause,
+    )
 
 
 def _meta(rsc: Resource, name: str, value: str) -> _Change:
@@ -291,10 +361,17 @@ def _meta(rsc: Resource, name: str, value: str) -> _Change:
 def _prefer(rsc: Resource, node: str, score: int) -> _Change:
     subject = rsc.top_with_bundle.id
     remedy = f"crm_resource -M -r {subject} -N {node}"
-    return _Change("preference", f"{subject} prefers {node} by {score}", node, remedy, changes.prefer(subject, node, score), subject, score)
+    return _Change(
+        "preference",
+        f"{subject} prefers {node} by {score}",
+        node,
+        remedy,
+        changes.prefer(subject, node, score),
+        subject,
+        score,
+    )
 
 
-# ---- proposed command lines ------------------------------------------------------------------------------------------
 # Command lines that people are told to type. They have names of the configuration, which a stranger may have written: with
 # `validate-with="none"`, an id can be any text, and who copies the line would have a shell run a part of it.
 

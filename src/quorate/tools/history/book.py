@@ -137,7 +137,9 @@ class ConfigurationHistory:
     def numbered(self, number: str) -> Entry | None:
         """`45`, or `0.45` with the admin_epoch."""
         while True:
-            found = next((each for each in reversed(self.entries) if each.number in (number, number.removeprefix("0."))), None)
+            found = next(
+                (each for each in reversed(self.entries) if each.number in (number, number.removeprefix("0."))), None
+            )
             if found is not None or not self.read_back():
                 return found
 
@@ -156,9 +158,6 @@ class ConfigurationHistory:
         return next((each for each in reversed(known) if each.position == position), None) or next(
             (each for each in reversed(known) if each.position is not None and each.position <= position), None
         )
-
-
-# ---- from records to entries -----------------------------------------------------------------------------------------
 
 
 def _entries(found: Iterator[history.Record | Unreadable]) -> Iterator[Entry]:
@@ -214,7 +213,11 @@ def _of_step(step: HistoryStep) -> Entry:
 def _of_whole(whole: Whole) -> Entry:
     if whole.change:
         return _authored(whole.change, whole.position, whole.at)
-    note = f"the cluster's configuration took the place of this node's, which is kept as {whole.fork}" if whole.fork else AWAY
+    note = (
+        f"the cluster's configuration took the place of this node's, which is kept as {whole.fork}"
+        if whole.fork
+        else AWAY
+    )
     return Entry(at=whole.at, position=whole.position, note=note, fork=whole.fork)
 
 
@@ -245,9 +248,6 @@ def _same(one: bytes, other: bytes) -> bool:
     ) == etree.tostring(second.configuration)
 
 
-# ---- across files ----------------------------------------------------------------------------------------------------
-
-
 def _join(last: Entry, following: list[Entry]) -> None:
     """The first entry of a file follows from the last one of the file before it."""
     first = following[0]
@@ -273,7 +273,6 @@ def _number(found: list[Entry]) -> None:
         entry.number = number
 
 
-# ---- lost changes ----------------------------------------------------------------------------------------------------
 # What this node had in its configuration and the cluster did not choose; whoever looks at one settles its note.
 
 
@@ -317,7 +316,9 @@ def take_fork(state: Path, wanted: TakeFork) -> Fork | None:
     except FileNotFoundError:
         return None
     except (OSError, CibError) as error:
-        raise CommandFailed(Exit.NOINPUT, f"{path} cannot be read: {getattr(error, 'strerror', None) or error}") from None
+        raise CommandFailed(
+            Exit.NOINPUT, f"{path} cannot be read: {getattr(error, 'strerror', None) or error}"
+        ) from None
     note = _note(path)
     if note is not None and not note.seen_by:
         _settle(path, msgspec.structs.replace(note, seen_by=wanted.by or "root"))

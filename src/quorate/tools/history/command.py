@@ -86,7 +86,8 @@ class HistorySource:
         oldest = self.book.entries[0]
         what = f"There is no entry {words}" if number else f"There is nothing as old as {words!r}"
         raise CommandFailed(
-            Exit.NOSUCH, f"{what}; the history of this node begins at {text.stamp(oldest.at)} with entry {oldest.number or '-'}"
+            Exit.NOSUCH,
+            f"{what}; the history of this node begins at {text.stamp(oldest.at)} with entry {oldest.number or '-'}",
         )
 
     def fork(self, name: str) -> Fork:
@@ -114,7 +115,12 @@ class HistorySource:
             states = self.live().status.iterchildren("node_state")
         except CommandFailed:
             return ()
-        told = [(state.get("uname") or "", pair) for state in states for pair in state.iter("nvpair") if pair.get("name") == LOST]
+        told = [
+            (state.get("uname") or "", pair)
+            for state in states
+            for pair in state.iter("nvpair")
+            if pair.get("name") == LOST
+        ]
         return tuple(node for node, pair in told if node != self.node and name in (pair.get("value") or "").split())
 
     def document(self, words: str) -> Cib:
@@ -125,7 +131,9 @@ class HistorySource:
 
 @click.group(context_settings=_HELP, invoke_without_command=True)
 @click.option("--config", type=click.Path(dir_okay=False), help=CONFIG_HELP)
-@click.option("-n", "count", type=click.IntRange(1), default=SHOWN_DEFAULT, show_default=True, help="How many entries to show.")
+@click.option(
+    "-n", "count", type=click.IntRange(1), default=SHOWN_DEFAULT, show_default=True, help="How many entries to show."
+)
 @click.option("-a", "--all", "everything", is_flag=True, help="Show all entries.")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 @click.pass_context
@@ -144,7 +152,10 @@ def history(context: click.Context, config: str | None, count: int, everything: 
     entries = place.book.changes if everything else place.book.latest(count)
     forks = forks_here(place.state)
     if as_json:
-        found = [{"name": fork.name, "at": fork.at, "lost": fork.note is not None, "seen": not fork.is_unseen} for fork in forks]
+        found = [
+            {"name": fork.name, "at": fork.at, "lost": fork.note is not None, "seen": not fork.is_unseen}
+            for fork in forks
+        ]
         click.echo(json.dumps({"entries": [text.values(entry) for entry in entries], "forks": found}, indent=2))
     elif entries or forks:
         echo(text.timeline(entries, forks))
@@ -155,7 +166,9 @@ def history(context: click.Context, config: str | None, count: int, everything: 
 
 @history.command(context_settings=_HELP)
 @click.argument("entry", nargs=-1, required=True)
-@click.option("--xml", "as_xml", is_flag=True, help="Print the whole configuration as XML, for cibadmin and crm_simulate.")
+@click.option(
+    "--xml", "as_xml", is_flag=True, help="Print the whole configuration as XML, for cibadmin and crm_simulate."
+)
 @click.pass_obj
 @told_plainly
 def show(config: str | None, entry: tuple[str, ...], as_xml: bool) -> int:
@@ -171,7 +184,11 @@ def show(config: str | None, entry: tuple[str, ...], as_xml: bool) -> int:
         fork = place.fork(words)
         base = Cib.parse(fork.base) if fork.base else place.present()
         lines = difference(base, Cib.parse(fork.document))
-        since = "What was changed there and is not in the cluster" if fork.base else "It differs from the present configuration"
+        since = (
+            "What was changed there and is not in the cluster"
+            if fork.base
+            else "It differs from the present configuration"
+        )
         echo([f"{since}:", *lines] if lines else [f"{words} says the same as the present configuration"])
         return 0
     found = place.entry(words)
@@ -197,7 +214,9 @@ def diff(config: str | None, old: str, new: str) -> int:
 @history.command(context_settings=_HELP)
 @click.argument("entry", nargs=-1, required=True)
 @click.option(
-    "--only", multiple=True, type=click.Choice([*CONFIGURATION_SECTIONS]),
+    "--only",
+    multiple=True,
+    type=click.Choice([*CONFIGURATION_SECTIONS]),
     help="Restore only this section. You can use the option several times.",
 )
 @click.option("--whole", is_flag=True, help="For a fork: restore its whole configuration, not only its changes.")
@@ -205,7 +224,9 @@ def diff(config: str | None, old: str, new: str) -> int:
 @click.option("-y", "--yes", "--force", "yes", is_flag=True, help="Do not ask.")
 @click.pass_obj
 @told_plainly
-def restore(config: str | None, entry: tuple[str, ...], only: tuple[str, ...], whole: bool, dry_run: bool, yes: bool) -> int:
+def restore(
+    config: str | None, entry: tuple[str, ...], only: tuple[str, ...], whole: bool, dry_run: bool, yes: bool
+) -> int:
     """Restore the configuration of ENTRY, or the changes of a fork.
 
     The command shows what would change and what the cluster would do. Then it asks you. The status, the votes and the list of nodes do not
@@ -272,7 +293,9 @@ def _commit(place: HistorySource, patch: bytes) -> None:
         backend.change("patch", xml=patch)
     except CommandFailed as failure:
         if failure.code in (Exit.OLD, Exit.DIGEST):
-            told = "The configuration was changed by somebody else meanwhile, so nothing was done; give the command again"
+            told = (
+                "The configuration was changed by somebody else meanwhile, so nothing was done; give the command again"
+            )
             raise CommandFailed(Exit.OLD, told) from None
         raise
     finally:

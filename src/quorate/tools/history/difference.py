@@ -66,7 +66,9 @@ def _pruned(sections: _Sections, other: _Sections) -> Element:
     for section, children in sections:
         left = [child for text, child in children if text not in equal]
         if left:
-            part = etree.SubElement(found, section.tag, {str(name): str(value) for name, value in section.attrib.items()})
+            part = etree.SubElement(
+                found, section.tag, {str(name): str(value) for name, value in section.attrib.items()}
+            )
             part.extend(copy.deepcopy(child) for child in (section if section.tag == "fencing-topology" else left))
     return found
 

@@ -79,7 +79,9 @@ def with_changes_of(present: Cib, base: Cib, fork: Cib) -> Cib:
     return target
 
 
-def staged(present: Cib, target: Cib, at: int, remedy: str = "give other sections with it, or fewer (--only)") -> Restoration | None:
+def staged(
+    present: Cib, target: Cib, at: int, remedy: str = "give other sections with it, or fewer (--only)"
+) -> Restoration | None:
     """Stage the change that makes `target` of `present`. None: nothing would change. CommandFailed, with `remedy`, when the cluster would
     refuse it."""
     patch = etree.fromstring(diff(present, target))

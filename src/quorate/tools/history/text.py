@@ -97,6 +97,13 @@ def between(book: ConfigurationHistory, since: int, until: int) -> list[str]:
 
 def values(entry: Entry) -> Mapping[str, object]:
     return {
-        "number": entry.number, "at": entry.at, "node": entry.node, "user": entry.user, "command": entry.command,
-        "note": entry.note, "fork": entry.fork, "problem": entry.problem, "difference": changes_of(entry),
-    }  # fmt: skip
+        "number": entry.number,
+        "at": entry.at,
+        "node": entry.node,
+        "user": entry.user,
+        "command": entry.command,
+        "note": entry.note,
+        "fork": entry.fork,
+        "problem": entry.problem,
+        "difference": changes_of(entry),
+    }

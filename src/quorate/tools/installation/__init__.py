@@ -16,4 +16,6 @@ def prefix() -> Path:
     for candidate in prefixes():
         if (candidate / "share" / "quorate").is_dir():
             return candidate
-    raise FileNotFoundError(f"{sys.prefix}: there is no share/quorate here, so quorate is only partly installed; install it again")
+    raise FileNotFoundError(
+        f"{sys.prefix}: there is no share/quorate here, so quorate is only partly installed; install it again"
+    )

@@ -49,7 +49,10 @@ def missing(root: Path = Path("/")) -> list[Account]:
 
 def _is_known(account: Account, root: Path) -> bool:
     if root != Path("/"):
-        return any(line.startswith(f"{account.name}:") for line in inside(root, account.file).read_text(errors="replace").splitlines())
+        return any(
+            line.startswith(f"{account.name}:")
+            for line in inside(root, account.file).read_text(errors="replace").splitlines()
+        )
     kind = "group" if account.file.name == "group" else "passwd"  # also in a directory service
     return subprocess.run(["getent", kind, account.name], stdout=subprocess.DEVNULL, check=False).returncode == 0
 

@@ -18,7 +18,6 @@ from . import prefix
 from .accounts import make, missing
 from .places import MARK, OWN_COMMANDS, UNITS, UNITS_OF_PACKAGES, Symlink, Unit, inside, links, units
 
-# ---- links and units -------------------------------------------------------------------------------------------------
 # Puts links and units in place, and takes them away. What is not quorate's own is never touched.
 
 
@@ -94,9 +93,6 @@ def _is_written(at: Path) -> bool:
     return at.exists() and at.read_text(errors="replace").startswith(MARK)
 
 
-# ---- the command -----------------------------------------------------------------------------------------------------
-
-
 _HOMES = ("/home/", "/root/")
 RPM_DATABASES = ("var/lib/rpm", "usr/lib/sysimage/rpm")
 READ_ONLY = (
@@ -107,10 +103,14 @@ READ_ONLY = (
 
 @click.command()
 @click.option("--dry-run", is_flag=True, help="Only show what would be done.")
-@click.option("--remove", is_flag=True, help="Remove what this command has installed. The configuration and the state stay.")
+@click.option(
+    "--remove", is_flag=True, help="Remove what this command has installed. The configuration and the state stay."
+)
 @click.option("--quiet", is_flag=True, help="Print only what could not be installed.")
 @click.option(
-    "--root", type=click.Path(file_okay=False, exists=True, path_type=Path), default="/",
+    "--root",
+    type=click.Path(file_okay=False, exists=True, path_type=Path),
+    default="/",
     help="Set up the image of a machine in this directory, where quorate is installed.",
 )
 def setup(dry_run: bool, remove: bool, quiet: bool, root: Path) -> int:
@@ -120,10 +120,14 @@ def setup(dry_run: bool, remove: bool, quiet: bool, root: Path) -> int:
     try:
         installed = prefix()
         if not remove and not (there := inside(root, installed)).joinpath("share/quorate").is_dir():
-            return fail(Exit.ERROR, f"{there}: quorate is not installed there; install it first, because this only links it")
+            return fail(
+                Exit.ERROR, f"{there}: quorate is not installed there; install it first, because this only links it"
+            )
         wanted, services = links(installed, root), units(installed, root)
         if remove and not dry_run and (running := _running(services, root)):
-            return fail(Exit.ERROR, f"{running} runs, and nothing was removed: stop it first, with `systemctl stop {running}`")
+            return fail(
+                Exit.ERROR, f"{running} runs, and nothing was removed: stop it first, with `systemctl stop {running}`"
+            )
         work = SetupWork(root=root.absolute(), dry=dry_run)
         if not dry_run and _is_read_only(root, wanted, remove):
             return fail(Exit.ERROR, READ_ONLY.format(program=installed / "bin/quorate"))
@@ -138,7 +142,10 @@ def setup(dry_run: bool, remove: bool, quiet: bool, root: Path) -> int:
         return fail(Exit.ERROR, f"{error}")
     for account in wanting:
         if not dry_run and (problem := make(account, root)):
-            click.echo(f"warning: {account.name} could not be made: {problem}; make it: {shlex.join(account.command)}", err=True)
+            click.echo(
+                f"warning: {account.name} could not be made: {problem}; make it: {shlex.join(account.command)}",
+                err=True,
+            )
         elif not quiet:
             click.echo(f"{'would make' if dry_run else 'made'} in {account.file}: {account.name}")
     if not quiet:
@@ -147,8 +154,9 @@ def setup(dry_run: bool, remove: bool, quiet: bool, root: Path) -> int:
     if not remove and services and str(installed).startswith(_HOMES):
         click.echo(
             f"warning: {installed} is in a home directory, where the lock service and the witness cannot read it, because they run as "
-            "users of their own; for them, install into /opt (pipx: PIPX_HOME=/opt/pipx; uv: UV_TOOL_DIR=/opt/uv)", err=True,
-        )  # fmt: skip
+            "users of their own; for them, install into /opt (pipx: PIPX_HOME=/opt/pipx; uv: UV_TOOL_DIR=/opt/uv)",
+            err=True,
+        )
     return Exit.OK
 
 
@@ -172,7 +180,9 @@ def _tell(done: SetupResult, installed: Path, dry_run: bool, remove: bool) -> No
     if not done.changed:
         click.echo("nothing to remove" if remove else f"everything of {installed} is in place")
     elif not remove and not dry_run:
-        click.echo("Nothing was started. Next: `quorate init` writes a first configuration, `quorate doctor` says what is missing.")
+        click.echo(
+            "Nothing was started. Next: `quorate init` writes a first configuration, `quorate doctor` says what is missing."
+        )
 
 
 def _tell_foreign(done: SetupResult, installed: Path, root: Path) -> None:
@@ -193,7 +203,9 @@ def _owners(places: list[Path], root: Path) -> dict[Path, str]:
     database = root / "var/lib/dpkg"
     if places and database.is_dir() and shutil.which("dpkg-query"):
         asked = ["dpkg-query", f"--admindir={database}", "-S", *map(str, places)]
-        for line in subprocess.run(asked, capture_output=True, text=True, errors="replace", check=False).stdout.splitlines():
+        for line in subprocess.run(
+            asked, capture_output=True, text=True, errors="replace", check=False
+        ).stdout.splitlines():
             package, _, path = line.partition(": ")
             known[Path(path)] = f"the package {package.partition(':')[0]}"
     elif places and any((root / each).is_dir() for each in RPM_DATABASES) and shutil.which("rpm"):  # it would make one
@@ -206,7 +218,9 @@ def _owners_by_rpm(places: list[Path], root: Path) -> dict[Path, str]:
     its database may be locked."""
     asked = ["rpm", f"--root={root.absolute()}", "--query", "--queryformat", "%{NAME}\\n", "--file", *map(str, places)]
     try:
-        lines = subprocess.run(asked, capture_output=True, text=True, errors="replace", check=False, timeout=10).stdout.splitlines()
+        lines = subprocess.run(
+            asked, capture_output=True, text=True, errors="replace", check=False, timeout=10
+        ).stdout.splitlines()
     except subprocess.TimeoutExpired:
         return {}
     if len(lines) != len(places):
@@ -219,7 +233,11 @@ def _running(services: Iterable[Unit], root: Path) -> str:
     if root != Path("/") or not os.path.isdir("/run/systemd/system"):
         return ""
     names = {unit.place.stem for unit in services} or set(OWN_COMMANDS)
-    active = (n for n in sorted(names) if subprocess.run(["systemctl", "is-active", "--quiet", n], check=False).returncode == 0)
+    active = (
+        n
+        for n in sorted(names)
+        if subprocess.run(["systemctl", "is-active", "--quiet", n], check=False).returncode == 0
+    )
     return next(active, "")
 
 

@@ -20,12 +20,25 @@ OWN_COMMANDS = ("quorate", "quorate-arbiter", "quorate-witness")
 SBIN = Path("/usr/sbin")  # where agents call commands by their whole path, and look for fence agents
 AGENTS = Path("/usr/lib/ocf/resource.d")
 OWN_PROVIDER = "quorate"
-DAEMONS_OF_DEBIAN, DAEMONS_ELSEWHERE = Path("/usr/lib/pacemaker"), Path("/usr/libexec/pacemaker")  # where pcs and crmsh call them
+DAEMONS_OF_DEBIAN, DAEMONS_ELSEWHERE = (
+    Path("/usr/lib/pacemaker"),
+    Path("/usr/libexec/pacemaker"),
+)  # where pcs and crmsh call them
 UNITS = Path("/etc/systemd/system")
-RESTARTS = Path("/etc/needrestart/restart.d")  # what needrestart calls in place of `systemctl restart`, by the name of the unit
-UNITS_OF_PACKAGES = (Path("/lib/systemd/system"), Path("/usr/lib/systemd/system"))  # one of the same name in UNITS would hide these
+RESTARTS = Path(
+    "/etc/needrestart/restart.d"
+)  # what needrestart calls in place of `systemctl restart`, by the name of the unit
+UNITS_OF_PACKAGES = (
+    Path("/lib/systemd/system"),
+    Path("/usr/lib/systemd/system"),
+)  # one of the same name in UNITS would hide these
 ALIAS = "pacemaker.service"
-SHARED = ("share/man/man8", "share/bash-completion/completions", "share/fish/vendor_completions.d", "share/dbus-1/system.d")
+SHARED = (
+    "share/man/man8",
+    "share/bash-completion/completions",
+    "share/fish/vendor_completions.d",
+    "share/dbus-1/system.d",
+)
 ZSH = "share/zsh/site-functions"
 ZSH_OF_DEBIAN = "share/zsh/vendor-completions"
 MARK = "# Written by `quorate setup`; `quorate setup --remove` deletes it.\n"
@@ -60,7 +73,9 @@ def inside(root: Path, path: Path) -> Path:
 def links(installed: Path, root: Path = Path("/")) -> list[Symlink]:
     """The links that an installation needs, without those to files that lie in their place by themselves, as pip puts them for the system's
     own Python."""
-    found = (link for part in (_commands, _daemons, _shared, _agents, _restarts, _alias) for link in part(installed, root))
+    found = (
+        link for part in (_commands, _daemons, _shared, _agents, _restarts, _alias) for link in part(installed, root)
+    )
     return [link for link in found if link.place != link.target]
 
 
@@ -87,7 +102,11 @@ def _shared(installed: Path, root: Path) -> Iterator[Symlink]:
     zsh = ZSH_OF_DEBIAN if _is_debian(root) else ZSH
     for source, place in (*((each, each) for each in SHARED), (ZSH, zsh)):
         for name in _names(inside(root, installed / source)):
-            yield Symlink(Path("/usr") / place / name, installed / source / name, name.removesuffix(".gz").split(".")[0].lstrip("_"))
+            yield Symlink(
+                Path("/usr") / place / name,
+                installed / source / name,
+                name.removesuffix(".gz").split(".")[0].lstrip("_"),
+            )
 
 
 def _agents(installed: Path, root: Path) -> Iterator[Symlink]:
@@ -130,7 +149,10 @@ def units(installed: Path, root: Path = Path("/")) -> list[Unit]:
     source = inside(root, installed / "lib/systemd/system")
     lines = _group_of_serial_lines(root)
     return [
-        Unit(UNITS / name, MARK + _PROGRAM.sub(rf"\g<1>{installed}/bin/", (source / name).read_text()).replace(SERIAL_LINES, lines))
+        Unit(
+            UNITS / name,
+            MARK + _PROGRAM.sub(rf"\g<1>{installed}/bin/", (source / name).read_text()).replace(SERIAL_LINES, lines),
+        )
         for name in _names(source)
     ]
 
@@ -138,14 +160,15 @@ def units(installed: Path, root: Path = Path("/")) -> list[Unit]:
 def _group_of_serial_lines(root: Path) -> str:
     """systemd starts no service whose group does not exist, and `dialout` is Debian's and Fedora's name."""
     try:
-        known = {line.partition(":")[0] for line in inside(root, Path("/etc/group")).read_text(errors="replace").splitlines()}
+        known = {
+            line.partition(":")[0] for line in inside(root, Path("/etc/group")).read_text(errors="replace").splitlines()
+        }
     except OSError:
         return SERIAL_LINES
     found = next((name for name in ("dialout", "uucp") if name in known), "")
     return f"SupplementaryGroups={found}\n" if found else ""
 
 
-# ---- starting a node -------------------------------------------------------------------------------------------------
 # How a node is started on this machine: by systemd where that runs and knows the unit, else by hand.
 
 

@@ -51,25 +51,43 @@ class ImportPlan(msgspec.Struct, frozen=True, kw_only=True):
 @click.command(
     "import",
     context_settings={"help_option_names": ["-h", "--help"]},
-    epilog="\b\nSteps:\n" + "\n".join(f"  {name:<7} {text}" for name, text in STEPS.items()) + "\n\nSee docs/migration.md.",
+    epilog="\b\nSteps:\n"
+    + "\n".join(f"  {name:<7} {text}" for name, text in STEPS.items())
+    + "\n\nSee docs/migration.md.",
 )
 @click.argument("step", type=click.Choice(list(STEPS)), default="files")
 @click.option("--undo", is_flag=True, help="Undo the step.")
 @click.option("--dry-run", is_flag=True, help="Only show the differences, the files and all steps.")
 @click.option("--corosync-conf", metavar="PATH", help="Corosync's file. Default: /etc/corosync/corosync.conf.")
 @click.option(
-    "--cib", metavar="PATH",
+    "--cib",
+    metavar="PATH",
     help="Pacemaker's configuration (.bz2 is allowed). Default: that of the running Pacemaker, else the saved one.",
 )
-@click.option("--node", default="", metavar="NAME", help="The name of this node. Default: found by the name or an address of this machine.")
-@click.option("--engine", type=click.Choice(["heartbeat", "corosync"]), default="heartbeat", show_default=True,
-              help="With corosync, the cluster still uses Corosync for membership and messages.")  # fmt: skip
-@click.option("--config", metavar="PATH", help="The quorate.toml to write. Default: $QUORATE_CONFIG, else the file in /etc/quorate.")
+@click.option(
+    "--node",
+    default="",
+    metavar="NAME",
+    help="The name of this node. Default: found by the name or an address of this machine.",
+)
+@click.option(
+    "--engine",
+    type=click.Choice(["heartbeat", "corosync"]),
+    default="heartbeat",
+    show_default=True,
+    help="With corosync, the cluster still uses Corosync for membership and messages.",
+)
+@click.option(
+    "--config",
+    metavar="PATH",
+    help="The quorate.toml to write. Default: $QUORATE_CONFIG, else the file in /etc/quorate.",
+)
 @click.option("--key-file", metavar="PATH", help="The path of the key file.")
 @click.option("--state-dir", metavar="PATH", help="The directory for data that must survive a reboot.")
 @click.option("--run-dir", metavar="PATH", help="The directory for sockets.")
 @click.option(
-    "--force", is_flag=True,
+    "--force",
+    is_flag=True,
     help="Replace files that have other content (they are kept as *.old). With manage: continue although a node or a service is missing.",
 )
 def import_(
@@ -97,7 +115,9 @@ def import_(
             else:
                 given = {"engine": engine, "key_file": key_file, "state_dir": state_dir, "run_dir": run_dir}
                 places = {name: value for name, value in given.items() if value and value != "heartbeat"}
-                look = look_at(Path(corosync_conf) if corosync_conf else corosync_conf_path(), cib, node, places, target)
+                look = look_at(
+                    Path(corosync_conf) if corosync_conf else corosync_conf_path(), cib, node, places, target
+                )
                 lines = list(told(look))
                 lines += shown(look, target) if dry_run else write(look, target, force)
         elif step == "hold":
@@ -113,17 +133,18 @@ def import_(
     return Exit.OK
 
 
-# ---- looking --------------------------------------------------------------------------------------------------------
-
-
 def look_at(conf: Path, cib: str | None, node: str, given: dict[str, str], target: Path) -> ImportPlan:
     """Read the files of Corosync and Pacemaker, and work out quorate's. `given`: keys at the top of quorate.toml. Raises CommandFailed,
     CannotImport."""
     root = peer.read_conf(conf)
     source = peer.find_cib(from_process("quorate", []), cib)
-    names = {each.get("id", ""): each.get("uname", "") for each in source.cib.configuration.iterfind("nodes/node[@uname]")}
+    names = {
+        each.get("id", ""): each.get("uname", "") for each in source.cib.configuration.iterfind("nodes/node[@uname]")
+    }
     known = KnownMembers(names=names, resolve=peer.resolve, source=str(conf))
-    cluster = next((p.get("value", "") for p in source.cib.configuration.iter("nvpair") if p.get("name") == "cluster-name"), "")
+    cluster = next(
+        (p.get("value", "") for p in source.cib.configuration.iter("nvpair") if p.get("name") == "cluster-name"), ""
+    )
     own = node or _own_name(root, known)
     found = imported(root, known, node=own, cluster=cluster, given=given, target=str(target))
     engine = found.settings.engine
@@ -168,13 +189,12 @@ def _missing_agents(cib: Cib) -> Iterator[Difference]:
         yield Difference(place=name, what=say("migration.agent-missing", resources=tuple(users)))
 
 
-# ---- telling --------------------------------------------------------------------------------------------------------
-
-
 def told(look: ImportPlan) -> Iterator[str]:
     settings = look.found.settings
     names = " ".join(node.name for node in settings.nodes)
-    services = sum(1 for each in look.source.cib.configuration.iterfind("resources//primitive") if each.get("class") != "stonith")
+    services = sum(
+        1 for each in look.source.cib.configuration.iterfind("resources//primitive") if each.get("class") != "stonith"
+    )
     yield f"Cluster {settings.cluster}: nodes {names}; links: {len(settings.links)}; services: {services}. This is {settings.node}."
     yield f"Read: {look.conf}, {look.source.name}."
     if look.notes:

@@ -48,7 +48,9 @@ def read_conf(path: Path) -> Section:
         raise CommandFailed(Exit.NOINPUT, f"{path} cannot be read: {error.strerror}") from None
     if len(data) > CONF_BYTES_MAX:
         limit = f"{CONF_BYTES_MAX // 1024} KiB"
-        raise CommandFailed(Exit.DATAERR, f"{path} is longer than {limit}; shorten it, or name another file with --corosync-conf")
+        raise CommandFailed(
+            Exit.DATAERR, f"{path} is longer than {limit}; shorten it, or name another file with --corosync-conf"
+        )
     if b"\0" in data:
         raise CommandFailed(Exit.DATAERR, f"{path} is no corosync.conf; name the right file with --corosync-conf")
     try:
@@ -92,7 +94,9 @@ def ask(name: str, *arguments: str, seconds: int = COMMAND_SECONDS) -> str:
     """Pacemaker's own command of that name. Raises CommandFailed with what it said."""
     real = real_command(name)
     if real is None:
-        raise CommandFailed(Exit.NOT_INSTALLED, f"Pacemaker's {name} is not installed here; run this on one of its nodes")
+        raise CommandFailed(
+            Exit.NOT_INSTALLED, f"Pacemaker's {name} is not installed here; run this on one of its nodes"
+        )
     return run([real, *arguments], seconds)
 
 
@@ -100,7 +104,13 @@ def run(command: Sequence[str], seconds: int) -> str:
     """Run a command, and return its output. Raises CommandFailed."""
     try:
         done = subprocess.run(
-            command, capture_output=True, text=True, errors="replace", timeout=seconds, check=False, stdin=subprocess.DEVNULL
+            command,
+            capture_output=True,
+            text=True,
+            errors="replace",
+            timeout=seconds,
+            check=False,
+            stdin=subprocess.DEVNULL,
         )
     except (OSError, subprocess.TimeoutExpired) as error:
         raise CommandFailed(Exit.OSERR, f"{' '.join(command)}: {error}") from None

@@ -38,7 +38,6 @@ from ..node_files import is_running, read_settings, write_whole
 from ..setup.check import PORT_IN_USE, examine_machine
 from . import peer
 
-# ---- files -----------------------------------------------------------------------------------------------------------
 # The files of a node that is taken over: quorate.toml, the key, and the configuration with which its manager starts.
 # All nodes get the same key without anybody carrying it: it is made of Corosync's own, which they share. What was there before stays
 # beside as NAME.old, and comes back with `undo`.
@@ -59,7 +58,9 @@ def key_text(root: Section, cluster: str) -> str | None:
         except FileNotFoundError:
             return None
         except OSError as error:
-            raise CommandFailed(Exit.INSUFFICIENT_PRIV, f"{path} cannot be read ({error.strerror}); run this as root") from None
+            raise CommandFailed(
+                Exit.INSUFFICIENT_PRIV, f"{path} cannot be read ({error.strerror}); run this as root"
+            ) from None
     if len(shared) < authkey.SECRET_BYTES:
         return None
     secret = hmac.digest(shared, b"quorate key of cluster " + cluster.encode(), hashlib.sha256)
@@ -118,7 +119,9 @@ def undo(settings: Settings, target: Path) -> list[str]:
     """What was done. What the import has written stays beside, as NAME.undone. Raises CommandFailed."""
     state = Path(settings.state_dir)
     if is_running(settings):
-        raise CommandFailed(Exit.EXISTS, "quorate runs on this node; go back to Pacemaker first: quorate import switch --undo")
+        raise CommandFailed(
+            Exit.EXISTS, "quorate runs on this node; go back to Pacemaker first: quorate import switch --undo"
+        )
     if not (state / _FORMER).exists():
         raise CommandFailed(Exit.NOSUCH, f"{target} was not imported, so there is nothing to undo")
     _set_aside(state)
@@ -155,14 +158,13 @@ def _set_aside(state: Path) -> None:
 def _is_untouched(directory: Path) -> bool:
     """Whether a directory has no stored state but, perhaps, what an import has written."""
     names = [path.name for path in directory.iterdir()] if directory.exists() else []
-    kept = [name for name in names if GENERATION_NAME.fullmatch(name) or JOURNAL_NAME.fullmatch(name) or name == "promise"]
+    kept = [
+        name for name in names if GENERATION_NAME.fullmatch(name) or JOURNAL_NAME.fullmatch(name) or name == "promise"
+    ]
     if kept != ["cib-1.xml"]:
         return not kept
     first = unsealed(1, (directory / "cib-1.xml").read_bytes())
     return first is not None and first.position == FIRST and first.promised == 0
-
-
-# ---- steps -----------------------------------------------------------------------------------------------------------
 
 
 WAIT_SECONDS = 300
@@ -174,10 +176,9 @@ def own_settings(config: Path) -> Settings:
     try:
         return read_settings(config)
     except SettingsError as error:
-        raise CommandFailed(Exit.CONFIG, f"{error.mistakes[0]}; `quorate import` writes this node's files first") from None
-
-
-# ---- Pacemaker leaves the services alone ----------------------------------------------------------------------------
+        raise CommandFailed(
+            Exit.CONFIG, f"{error.mistakes[0]}; `quorate import` writes this node's files first"
+        ) from None
 
 
 def hold(undo: bool) -> list[str]:
@@ -187,16 +188,15 @@ def hold(undo: bool) -> list[str]:
         raise CommandFailed(Exit.DISCONNECT, "Pacemaker does not run on this node; run this on one where it does")
     is_held = options_at(cib, int(time.time())).maintenance_mode
     if is_held is not undo:
-        return [f"Pacemaker {'leaves' if is_held else 'does not leave'} the services alone already; nothing was changed."]
+        return [
+            f"Pacemaker {'leaves' if is_held else 'does not leave'} the services alone already; nothing was changed."
+        ]
     if undo:
         peer.ask("crm_attribute", *_OPTION, "--update", "false")
         return ["Pacemaker manages the services again."]
     peer.ask("crm_attribute", *_OPTION, "--update", "true")
     peer.ask("crm_resource", "--wait", f"--timeout={WAIT_SECONDS}", seconds=WAIT_SECONDS + 60)
     return ["Pacemaker leaves the services alone (maintenance-mode=true). They run on, and nobody watches them."]
-
-
-# ---- a node changes its cluster software ----------------------------------------------------------------------------
 
 
 def switch(config: Path, undo: bool) -> list[str]:
@@ -221,7 +221,9 @@ def switch(config: Path, undo: bool) -> list[str]:
     _check_no_dlm()
     _check_readiness(settings)
     if cib is not None:
-        first = first_cib(cib, _members(settings, cib), cluster=settings.cluster, version=__version__, engine=settings.engine)
+        first = first_cib(
+            cib, _members(settings, cib), cluster=settings.cluster, version=__version__, engine=settings.engine
+        )
         write_state(settings, cib, first)
     return _exchange(former, ["quorate"])
 
@@ -256,7 +258,9 @@ def _check_readiness(settings: Settings) -> None:
 def _members(settings: Settings, cib: Cib) -> tuple[Member, ...]:
     former = {node.get("uname", ""): node.get("id", "") for node in cib.configuration.iterfind("nodes/node")}
     return tuple(
-        Member(name=node.name, id=node.id, former_id=former.get(node.name, str(node.id)), votes=node.votes, addresses={})
+        Member(
+            name=node.name, id=node.id, former_id=former.get(node.name, str(node.id)), votes=node.votes, addresses={}
+        )
         for node in settings.nodes
     )
 
@@ -268,7 +272,8 @@ def _check_held(settings: Settings) -> None:
     with closing(open_backend(_own_call(settings))) as backend:
         if not options_at(backend.cib(), int(time.time())).maintenance_mode:
             raise CommandFailed(
-                Exit.UNSAFE, "quorate manages the services and would stop them with itself; run `quorate import manage --undo` first"
+                Exit.UNSAFE,
+                "quorate manages the services and would stop them with itself; run `quorate import manage --undo` first",
             )
 
 
@@ -288,9 +293,6 @@ def _exchange(ended: Sequence[str], started: Sequence[str]) -> list[str]:
             rest = "; then: ".join(" ".join(each) for each in commands[number:])
             raise CommandFailed(failure.code, f"{failure.message}; correct that, then: {rest}") from None
     return [f"Done: {' '.join(command)}" for command in commands]
-
-
-# ---- quorate manages the services -----------------------------------------------------------------------------------
 
 
 def manage(config: Path, undo: bool, forced: bool) -> list[str]:

@@ -18,9 +18,21 @@ if TYPE_CHECKING:
     from quorate.core.doctor import Point
 
 _TOLD = (
-    "arbiter", "at-work", "being-fenced", "down-asked", "down-fencing", "down-unseen", "lost", "no-quorum", "not-joined", "question",
-    "quorum-ignored", "stands-still", "update", "warned",
-)  # fmt: skip
+    "arbiter",
+    "at-work",
+    "being-fenced",
+    "down-asked",
+    "down-fencing",
+    "down-unseen",
+    "lost",
+    "no-quorum",
+    "not-joined",
+    "question",
+    "quorum-ignored",
+    "stands-still",
+    "update",
+    "warned",
+)
 
 
 def headlines(cib: etree._Element, now: int, reply: StatusReply, *, is_down: bool = False) -> tuple[str, ...]:
@@ -36,12 +48,17 @@ def first_lines(cib: etree._Element, now: int, reply: StatusReply, more: Iterabl
     from quorate.core.doctor import Rank, verdict
 
     points = verdict(Cib(cib), now, reply)
-    down, found = of_points(points, now, is_down=True), of_points([point for point in points if point.rank is not Rank.REST], now)
+    down, found = (
+        of_points(points, now, is_down=True),
+        of_points([point for point in points if point.rank is not Rank.REST], now),
+    )
     rest = of_points([point for point in points if point.rank is Rank.REST], now)
     waiting = tuple(each.text for each in reply.waiting)
     still = tuple(each.text for each in reply.waiting if each.stops_all)  # nothing else can be helped before
     thin = {in_words(said) for said in reply.sentences if said.code == "manager.thin-quorum"}  # a headline says it
-    others = tuple(text for text in reply.banners if text not in waiting and not (text in thin and len(found) > len(down)))
+    others = tuple(
+        text for text in reply.banners if text not in waiting and not (text in thin and len(found) > len(down))
+    )
     waits = tuple(text for text in waiting if text not in still)
     return (*still, *down, *waits, *(line for line in found if line not in down), *others, *rest, *more)
 

@@ -9,9 +9,24 @@ import msgspec
 from ..failure import CommandFailed, Exit
 
 SECTIONS = (
-    "attributes", "bans", "counts", "dc", "failcounts", "failures", "fencing-failed", "fencing-pending",
-    "fencing-succeeded", "maint-mode", "nodes", "operations", "options", "resources", "stack", "tickets", "times",
-)  # fmt: skip
+    "attributes",
+    "bans",
+    "counts",
+    "dc",
+    "failcounts",
+    "failures",
+    "fencing-failed",
+    "fencing-pending",
+    "fencing-succeeded",
+    "maint-mode",
+    "nodes",
+    "operations",
+    "options",
+    "resources",
+    "stack",
+    "tickets",
+    "times",
+)
 SUMMARY = frozenset({"counts", "dc", "maint-mode", "stack", "times"})
 FENCING = frozenset({"fencing-failed", "fencing-pending", "fencing-succeeded"})
 ALIASES = {"all": frozenset(SECTIONS), "summary": SUMMARY, "fencing": FENCING, "none": frozenset()}
@@ -83,7 +98,6 @@ def choose(sections: set[str], text: str, *, include: bool, default: frozenset[s
             sections -= group
 
 
-# ---- keys ------------------------------------------------------------------------------------------------------------
 # The keys of `crm_mon` while it refreshes its screen: each switches a part of the display. Source: Pacemaker's crm_mon 3.
 # Only `q` is quorate's own: it ends the command.
 

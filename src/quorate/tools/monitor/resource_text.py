@@ -53,8 +53,6 @@ class ResourceText:
         self.only_resources = only_resources
         self.with_nodes = with_nodes
 
-    # ---- the whole list -----------------------------------------------------------------------------------------
-
     def write_list(self) -> None:
         """The section; nothing at all when resources were listed by node and inactive ones are not wanted."""
         shown = self.shown
@@ -112,8 +110,6 @@ class ResourceText:
             self._clone(rsc, only)
         else:
             self._bundle(rsc, only)
-
-    # ---- kinds --------------------------------------------------------------------------------------------------
 
     def _primitive(self, rsc: Resource) -> None:
         node = (current_node(rsc) or rsc.pending_node or rsc.lock_node) if self.with_nodes else None
@@ -229,7 +225,9 @@ class ResourceText:
             ):
                 continue
             parts = [part for part in replica_parts(replica) if inner is None or self._passes(part, inner)]
-            if self.shown.detail or (inner is not None and parts):  # the parts that were asked for, and not what they make up
+            if self.shown.detail or (
+                inner is not None and parts
+            ):  # the parts that were asked for, and not what they make up
                 self._replica_detail(replica, len(bundle.replicas), parts)
             elif parts:
                 self._replica(replica)
@@ -251,8 +249,6 @@ class ResourceText:
             name += f" ({replica.ip_address})"
         node = replica.container.running_on[0] if replica.container.running_on and self.with_nodes else None
         self.lines.item(self._line(rsc, name, node))
-
-    # ---- brief --------------------------------------------------------------------------------------------------
 
     def brief(self, resources: list[Resource], *, by_node: bool = False, totals: bool = False) -> None:
         """Counts by agent (and node); with `totals`, or when inactive ones are listed, out of how many."""
@@ -285,13 +281,14 @@ def _in_parentheses(words: list[str]) -> str:
     return f" ({', '.join(words)})" if words else ""
 
 
-# ---- storage sets ----------------------------------------------------------------------------------------------------
 # Which storage sets are not where they belong, and which need somebody: sections that only clusters with such sets ever have.
 
 
 def write_storage_sets(status: ClusterStatus, lines: Lines) -> None:
     known = status.ws.resource_by_id
-    found = [each for each in states(status.ws) if status.shows_resource(known.get(each.each.resource), each.each.resource)]
+    found = [
+        each for each in states(status.ws) if status.shows_resource(known.get(each.each.resource), each.each.resource)
+    ]
     away = [f"{each.each.name}: {each.sentence}" for each in found if each.whereabouts is Whereabouts.AWAY]
     troubles = [line for each in found for line in _troubles(each)]
     for title, items in (("Storage Sets Away From Home", away), ("Storage Sets With Problems", troubles)):

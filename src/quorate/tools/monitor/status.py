@@ -183,9 +183,6 @@ def _node_names(ws: WorkingSet, name: str | None) -> frozenset[str] | None:
     return found | {ws.node_by_id[each].name for each in ws.tags.get(name or "", ()) if each in ws.node_by_id}
 
 
-# ---- nodes -----------------------------------------------------------------------------------------------------------
-
-
 def name_key(name: str) -> tuple[tuple[int, int, str], ...]:
     """The key for sorting names: numbers in names count as numbers, case does not matter."""
     return tuple(
@@ -262,9 +259,6 @@ def parameters_of(rsc: Resource) -> dict[str, str]:
     return found
 
 
-# ---- histories -------------------------------------------------------------------------------------------------------
-
-
 def histories(status: ClusterStatus, *, operations: bool) -> Iterator[tuple[Node, list[ResourceHistory]]]:
     """The histories of resources, by node in the order of the status section, for nodes that are online (those without a history too).
     Without `operations` only what has failed."""
@@ -310,7 +304,11 @@ def find_by_history(ws: WorkingSet, name: str, node: Node | None = None) -> Reso
     candidates = (
         [found]
         if found is not None
-        else [r for r in ws.all_resources if r.kind is ResourceVariant.PRIMITIVE and name in (r.history_id, r.xml.get("id"))]
+        else [
+            r
+            for r in ws.all_resources
+            if r.kind is ResourceVariant.PRIMITIVE and name in (r.history_id, r.xml.get("id"))
+        ]
     )
     if node is not None:
         for rsc in candidates:
@@ -372,9 +370,6 @@ def _numbers(version: str | None) -> list[int]:
 
 def _number(text: str | None) -> int | None:
     return None if text is None else parse_integer(text)
-
-
-# ---- failures, bans, fencing -------------------------------------------------------------------------------------------
 
 
 def failures(status: ClusterStatus) -> list[ShownFailure]:
@@ -444,7 +439,11 @@ def bans(status: ClusterStatus) -> list[Ban]:
 
 def tickets(ws: WorkingSet) -> list[Ticket]:
     """The tickets that have a state, then those that only constraints name: they are revoked."""
-    named = [str(each.get("ticket")) for each in ws.cib.iterfind("configuration/constraints/rsc_ticket") if each.get("ticket")]
+    named = [
+        str(each.get("ticket"))
+        for each in ws.cib.iterfind("configuration/constraints/rsc_ticket")
+        if each.get("ticket")
+    ]
     return [*ws.tickets.values(), *(Ticket(id=name) for name in dict.fromkeys(named) if name not in ws.tickets)]
 
 
@@ -481,7 +480,9 @@ def weights_of(ws: WorkingSet, location: etree._Element) -> Iterator[tuple[str, 
         weight = parse_score(rule.get("score"), 0) or 0
         role = (rule.get("role") or "").lower() in ("master", "promoted")
         nodes = sorted_nodes(ws)
-        for node in reversed(nodes) if (rule.get("boolean-op") or "").lower() == "or" else nodes:  # as the peer has them
+        for node in (
+            reversed(nodes) if (rule.get("boolean-op") or "").lower() == "or" else nodes
+        ):  # as the peer has them
             if evaluate_rule(rule, RuleInput(now=ws.now, node_attributes=_rule_attributes(node))):
                 yield rule.get("id", ""), node, weight, role
 

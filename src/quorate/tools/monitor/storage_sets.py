@@ -99,8 +99,13 @@ def _state(ws: WorkingSet, each: StorageSet) -> SetState:
         each=each,
         whereabouts=whereabouts,
         node=node,
-        task=(resource.pending_task or "") if resource is not None and resource.pending_task in ("Starting", "Stopping") else "",
-        ports={port.interface: {node.name: _has_link(node, port.attribute) for node in controllers(ws)} for port in each.ports},
+        task=(resource.pending_task or "")
+        if resource is not None and resource.pending_task in ("Starting", "Stopping")
+        else "",
+        ports={
+            port.interface: {node.name: _has_link(node, port.attribute) for node in controllers(ws)}
+            for port in each.ports
+        },
         paths=paths,
         unserved=unserved,
         unsure=frozenset(unsure),
@@ -122,7 +127,9 @@ def _whereabouts(ws: WorkingSet, each: StorageSet, where: list[Node]) -> tuple[W
         silent = [node.name for node in controllers(ws) if _is_lost(node)]
         return (Whereabouts.UNKNOWN, silent[0]) if silent else (Whereabouts.STOPPED, "")
     node = where[0].name
-    return (Whereabouts.HOMELESS if not each.home else Whereabouts.HOME if node == each.home else Whereabouts.AWAY), node
+    return (
+        Whereabouts.HOMELESS if not each.home else Whereabouts.HOME if node == each.home else Whereabouts.AWAY
+    ), node
 
 
 def _is_lost(node: Node) -> bool:
@@ -132,7 +139,9 @@ def _is_lost(node: Node) -> bool:
 
 def _may_run(ws: WorkingSet, rsc: Resource | None) -> bool:
     """Whether a resource may run on a controller that is lost."""
-    return rsc is not None and any(_is_lost(node) and (node.unseen or node in rsc.running_on) for node in controllers(ws))
+    return rsc is not None and any(
+        _is_lost(node) and (node.unseen or node in rsc.running_on) for node in controllers(ws)
+    )
 
 
 def _worry(ws: WorkingSet, resource: str, name: str) -> str | None:
@@ -146,8 +155,15 @@ def _has_link(node: Node, attribute: str) -> bool | None:
 
 
 def _paths(ws: WorkingSet, front: str) -> tuple[Path, ...]:
-    active = [(rsc.role is not Role.PROMOTED, node.name) for rsc in _instances(ws, front) for node in rsc.running_on if node.online]
-    return tuple(Path(node=name, is_best=not is_other, worry=_worry(ws, front, name) or "") for is_other, name in sorted(active))
+    active = [
+        (rsc.role is not Role.PROMOTED, node.name)
+        for rsc in _instances(ws, front)
+        for node in rsc.running_on
+        if node.online
+    ]
+    return tuple(
+        Path(node=name, is_best=not is_other, worry=_worry(ws, front, name) or "") for is_other, name in sorted(active)
+    )
 
 
 def _instances(ws: WorkingSet, front: str) -> list[Resource]:

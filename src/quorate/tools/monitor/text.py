@@ -66,7 +66,11 @@ def render(status: ClusterStatus) -> str:
         _fencing(status, lines, "Pending Fencing Actions", pending)
     if shown.fence_level == 1:
         successes = [record for record in successes if _explains(record, status.now)]
-    if shown.fence_level and shown.has("fencing-succeeded" if shown.fence_level > 1 else "fencing-failed") and successes:
+    if (
+        shown.fence_level
+        and shown.has("fencing-succeeded" if shown.fence_level > 1 else "fencing-failed")
+        and successes
+    ):
         _fencing(status, lines, "Fencing History", successes)
     return lines.text
 
@@ -75,9 +79,6 @@ def _resources(status: ClusterStatus, lines: Lines) -> ResourceText:
     return ResourceText(
         status.ws, lines, status.shown, only_nodes=status.node_names, only_resources=status.resource_names
     )
-
-
-# ---- summary ---------------------------------------------------------------------------------------------------------
 
 
 def _summary(status: ClusterStatus, lines: Lines) -> None:
@@ -143,9 +144,6 @@ def _maintenance(status: ClusterStatus, lines: Lines) -> None:
         lines.raw("")
         lines.raw("    *** Resource management is DISABLED ***")
         lines.raw("  The cluster will keep all resources stopped")
-
-
-# ---- nodes -----------------------------------------------------------------------------------------------------------
 
 
 def node_state_text(node: Node) -> str:
@@ -241,9 +239,6 @@ def _node(status: ClusterStatus, lines: Lines, node: Node, health: str) -> None:
     lines.end()
 
 
-# ---- attributes, histories ---------------------------------------------------------------------------------------------
-
-
 def _attributes(status: ClusterStatus, lines: Lines) -> None:
     found = [(n, a) for n in shown_nodes(status) if n.online and (a := attributes_of(n))]
     if not found:
@@ -312,9 +307,6 @@ def _operation(operation: HistoryOperation, *, timing: bool) -> str:
     if operation.queue_ms is not None:
         text += f' queue-time="{operation.queue_ms}ms"'
     return f"{text} rc={operation.rc} ({rc_text(operation.rc)})"
-
-
-# ---- what went wrong, and the rest -------------------------------------------------------------------------------------
 
 
 def _failures(status: ClusterStatus, lines: Lines) -> None:

@@ -12,15 +12,36 @@ from quorate.model.state.fencings import MANUAL
 from quorate.model.time import in_calendar
 
 RC_TEXT = {
-    0: "ok", 1: "error", 2: "invalid parameter", 3: "unimplemented feature", 4: "insufficient privileges",
-    5: "not installed", 6: "not configured", 7: "not running", 8: "promoted", 9: "promoted (failed)",
-    190: "degraded", 191: "promoted (degraded)", 193: "unknown",
-}  # fmt: skip
+    0: "ok",
+    1: "error",
+    2: "invalid parameter",
+    3: "unimplemented feature",
+    4: "insufficient privileges",
+    5: "not installed",
+    6: "not configured",
+    7: "not running",
+    8: "promoted",
+    9: "promoted (failed)",
+    190: "degraded",
+    191: "promoted (degraded)",
+    193: "unknown",
+}
 STATUS_TEXT = {
-    -2: "unknown", -1: "pending", 0: "complete", 1: "Cancelled", 2: "Timed Out", 3: "NOT SUPPORTED", 4: "Error",
-    5: "Hard error", 6: "Fatal error", 7: "Not installed", 8: "Internal communication failure", 9: "Cannot execute now",
-    10: "No fence device", 11: "CIB secrets unavailable",
-}  # fmt: skip
+    -2: "unknown",
+    -1: "pending",
+    0: "complete",
+    1: "Cancelled",
+    2: "Timed Out",
+    3: "NOT SUPPORTED",
+    4: "Error",
+    5: "Hard error",
+    6: "Fatal error",
+    7: "Not installed",
+    8: "Internal communication failure",
+    9: "Cannot execute now",
+    10: "No fence device",
+    11: "CIB secrets unavailable",
+}
 
 
 def rc_text(code: int) -> str:
@@ -32,13 +53,29 @@ def status_text(status: int) -> str:
 
 
 _RC = {
-    1: "error", 2: "arguments", 3: "unimplemented", 4: "privileges", 5: "not-installed", 6: "not-configured", 7: "not-running",
-    8: "promoted", 9: "promoted-failed",
-}  # fmt: skip
+    1: "error",
+    2: "arguments",
+    3: "unimplemented",
+    4: "privileges",
+    5: "not-installed",
+    6: "not-configured",
+    7: "not-running",
+    8: "promoted",
+    9: "promoted-failed",
+}
 _STATUS = {
-    1: "cancelled", 2: "timed-out", 3: "not-supported", 4: "status-error", 5: "hard-error", 6: "fatal-error", 7: "status-not-installed",
-    8: "not-connected", 9: "not-now", 10: "no-device", 11: "no-secrets",
-}  # fmt: skip
+    1: "cancelled",
+    2: "timed-out",
+    3: "not-supported",
+    4: "status-error",
+    5: "hard-error",
+    6: "fatal-error",
+    7: "status-not-installed",
+    8: "not-connected",
+    9: "not-now",
+    10: "no-device",
+    11: "no-secrets",
+}
 
 
 def result(rc: int, status: int) -> Sentence:
@@ -84,7 +121,6 @@ def plural(count: int, word: str) -> str:
     return f"{count} {word}" if count == 1 else f"{count} {word}s"
 
 
-# ---- nested lists ----------------------------------------------------------------------------------------------------
 # Nested lists as text: `* item`, two blanks deeper for each level, headed sections with an empty line between.
 
 
@@ -142,7 +178,9 @@ def settled_later(record: protocol.FenceRecord, records: Sequence[protocol.Fence
     """What has settled a fencing that failed, to stand behind it; "" if nothing has. `records`: the history, newest first."""
     if record.state != "failed":
         return ""
-    later = [each for each in records[: records.index(record)] if each.state == "success" and each.target == record.target]
+    later = [
+        each for each in records[: records.index(record)] if each.state == "success" and each.target == record.target
+    ]
     attempts = [each.executor for each in later if each.action == record.action and each.device != MANUAL]
     if attempts:
         return f" (a later attempt from {record.executor if record.executor in attempts else attempts[0]} succeeded)"

@@ -77,9 +77,6 @@ def _sub(parent: Element, tag: str, **attributes: str) -> Element:
     return etree.SubElement(parent, tag, attributes)
 
 
-# ---- summary -----------------------------------------------------------------------------------------------------------
-
-
 def _summary(root: Element, status: ClusterStatus) -> None:
     shown, about, ws = status.shown, summarize(status), status.ws
     holder = _sub(root, "summary")
@@ -129,11 +126,11 @@ def _summary(root: Element, status: ClusterStatus) -> None:
             "priority-fencing-delay-ms": str(ws.priority_fencing_delay_ms),
         }
         if knows(FENCING):
-            options |= {"fencing-enabled": options["stonith-enabled"], "fencing-timeout-ms": options["stonith-timeout-ms"]}
+            options |= {
+                "fencing-enabled": options["stonith-enabled"],
+                "fencing-timeout-ms": options["stonith-timeout-ms"],
+            }
         etree.SubElement(holder, "cluster_options", options)
-
-
-# ---- nodes -------------------------------------------------------------------------------------------------------------
 
 
 def _nodes(root: Element, status: ClusterStatus) -> None:
@@ -173,9 +170,6 @@ def node_element(parent: Element, ws: WorkingSet, node: Node) -> Element:
     return element
 
 
-# ---- resources ---------------------------------------------------------------------------------------------------------
-
-
 def fill_resources(root: Element, status: ClusterStatus) -> Element | None:
     """The list as it stands; with `by_node` only what the nodes do not show."""
     shown, ws = status.shown, status.ws
@@ -207,7 +201,12 @@ def _passes(rsc: Resource, only: frozenset[str] | None) -> bool:
 
 
 def resource_element(
-    parent: Element, rsc: Resource, only: frozenset[str] | None, nodes: frozenset[str] | None = None, *, described: bool = False
+    parent: Element,
+    rsc: Resource,
+    only: frozenset[str] | None,
+    nodes: frozenset[str] | None = None,
+    *,
+    described: bool = False,
 ) -> None:
     """Add the element of a resource to `parent`. `only`, `nodes`: the names that were asked for; what runs, and on none of the nodes, is
     left out of a clone or bundle. `described`: with the text that the configuration has about it."""
@@ -308,9 +307,6 @@ def _primitive(parent: Element, rsc: Resource, *, described: bool) -> None:
     _describe(element, rsc, described)
     for node in rsc.running_on:
         _sub(element, "node", name=node.name, id=node.id, cached=_bool(node.online))
-
-
-# ---- attributes, histories -----------------------------------------------------------------------------------------------
 
 
 def _attributes(root: Element, status: ClusterStatus) -> None:

@@ -35,7 +35,11 @@ def format_limits() -> str:
 
 def page(text: str) -> str:
     """Return the page with its generated parts as they should be."""
-    for name, part in (("requests", format_manager()), ("sockets", format_other_sockets()), ("limits", format_limits())):
+    for name, part in (
+        ("requests", format_manager()),
+        ("sockets", format_other_sockets()),
+        ("limits", format_limits()),
+    ):
         begin, end = f"<!-- {name}: written by `make docs` -->\n", f"<!-- end of {name} -->\n"
         before, _, rest = text.partition(begin)
         text = f"{before}{begin}{part}{end}{rest.partition(end)[2]}"

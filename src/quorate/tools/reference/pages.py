@@ -57,9 +57,23 @@ def _page(name: str) -> Page:
     table = getattr(module, "TABLE", None)
     if isinstance(table, OptionTable):
         shown = tuple(option for option in table.options if not option.hidden)
-        return Page(name=name, summary=table.summary, usage=table.usage, options=(*shown, HELP), words={}, behind={}, notes=table.notes)
-    return Page(name=name, summary="What the group layer knows, in Corosync's words", usage="[options]",
-                options=tuple(_usage_options(module.USAGE)), words={}, behind={})  # fmt: skip
+        return Page(
+            name=name,
+            summary=table.summary,
+            usage=table.usage,
+            options=(*shown, HELP),
+            words={},
+            behind={},
+            notes=table.notes,
+        )
+    return Page(
+        name=name,
+        summary="What the group layer knows, in Corosync's words",
+        usage="[options]",
+        options=tuple(_usage_options(module.USAGE)),
+        words={},
+        behind={},
+    )
 
 
 def _usage_options(text: str) -> Iterator[CommandOption]:
@@ -90,8 +104,15 @@ def _crm() -> Page:
         for command in shown:
             example = f" Example: crm {command.example}" if command.example else ""
             details.append((f"{name} {command.name} {command.usage}".rstrip(), f"{command.summary}.{example}"))
-    return Page(name="crm", summary="The shell of the cluster", usage="[OPTION ...] [LEVEL ...] [COMMAND [ARGUMENT ...]]",
-                options=tuple(_usage_options(USAGE)), words=words, behind=behind, details=tuple(details))  # fmt: skip
+    return Page(
+        name="crm",
+        summary="The shell of the cluster",
+        usage="[OPTION ...] [LEVEL ...] [COMMAND [ARGUMENT ...]]",
+        options=tuple(_usage_options(USAGE)),
+        words=words,
+        behind=behind,
+        details=tuple(details),
+    )
 
 
 def _quorate() -> Page:
@@ -107,8 +128,15 @@ def _quorate() -> Page:
         CommandOption(names=("h", "help"), text="Show help options"),
         CommandOption(names=("V", "version"), text="Display the version"),
     )
-    return Page(name="quorate", summary="Run and administer a high-availability cluster", usage="[OPTION ...] COMMAND [ARGUMENT ...]",
-                options=options, words=words, behind=behind, details=tuple(details))  # fmt: skip
+    return Page(
+        name="quorate",
+        summary="Run and administer a high-availability cluster",
+        usage="[OPTION ...] COMMAND [ARGUMENT ...]",
+        options=options,
+        words=words,
+        behind=behind,
+        details=tuple(details),
+    )
 
 
 def _below(module: str, attribute: str) -> dict[str, str]:
@@ -117,13 +145,16 @@ def _below(module: str, attribute: str) -> dict[str, str]:
     return {name: each.get_short_help_str(200) for name, each in getattr(command, "commands", {}).items()}
 
 
-# ---- man pages ------------------------------------------------------------------------------------------------------
-
-
 def man(page: Page) -> str:
     first, _, rest = page.summary.partition("\n")
-    lines = [f'.TH {_roff(page.name).upper()} {SECTION} "" quorate "Cluster administration"', ".SH NAME",
-             f"{_roff(page.name)} \\- {_roff(first)}", ".SH SYNOPSIS", f".B {_roff(page.name)}", _roff(page.usage)]  # fmt: skip
+    lines = [
+        f'.TH {_roff(page.name).upper()} {SECTION} "" quorate "Cluster administration"',
+        ".SH NAME",
+        f"{_roff(page.name)} \\- {_roff(first)}",
+        ".SH SYNOPSIS",
+        f".B {_roff(page.name)}",
+        _roff(page.usage),
+    ]
     if rest.strip():
         lines += [".SH DESCRIPTION", _roff(" ".join(rest.split()))]
     if page.details:
@@ -140,7 +171,12 @@ def man(page: Page) -> str:
     lines.append(".SH ENVIRONMENT")
     for name, text in ENVIRONMENT:
         lines += [".TP", f".B {name}", text]
-    lines += [".SH EXIT STATUS", "0 when it was done; else Pacemaker's codes, as", ".BR crm_error (8)", "explains them."]
+    lines += [
+        ".SH EXIT STATUS",
+        "0 when it was done; else Pacemaker's codes, as",
+        ".BR crm_error (8)",
+        "explains them.",
+    ]
     if page.notes:
         lines += [".SH NOTES", ".nf", *(_roff(line) for line in page.notes.splitlines()), ".fi"]
     return "\n".join(lines) + "\n"
@@ -158,9 +194,6 @@ def _roff(text: str) -> str:
     return f"\\&{plain}" if plain.startswith((".", "'")) else plain
 
 
-# ---- completion -----------------------------------------------------------------------------------------------------
-
-
 def _flags(page: Page) -> list[str]:
     """All spellings of today, without values."""
     return [f"--{n}" if len(n) > 1 else f"-{n}" for option in page.options for n in _names(option)]
@@ -174,13 +207,25 @@ def _names(option: CommandOption) -> list[str]:
 def bash(page: Page) -> str:
     function = "_quorate_" + page.name.replace("-", "_")
     lines = [f"# Completion of {page.name} for bash", f"{function}()", "{", "    local cur=${COMP_WORDS[COMP_CWORD]}"]
-    lines += ["    case $cur in", f'        -*) COMPREPLY=($(compgen -W "{" ".join(_flags(page))}" -- "$cur")); return ;;', "    esac"]
+    lines += [
+        "    case $cur in",
+        f'        -*) COMPREPLY=($(compgen -W "{" ".join(_flags(page))}" -- "$cur")); return ;;',
+        "    esac",
+    ]
     if page.words:
-        lines += ["    local i=1 first=", "    while [ $i -lt $COMP_CWORD ]; do",
-                  "        case ${COMP_WORDS[i]} in -*) ;; *) first=${COMP_WORDS[i]}; break ;; esac", "        i=$((i + 1))", "    done",
-                  "    case $first in", f'        "") COMPREPLY=($(compgen -W "{" ".join(page.words)}" -- "$cur")) ;;']  # fmt: skip
+        lines += [
+            "    local i=1 first=",
+            "    while [ $i -lt $COMP_CWORD ]; do",
+            "        case ${COMP_WORDS[i]} in -*) ;; *) first=${COMP_WORDS[i]}; break ;; esac",
+            "        i=$((i + 1))",
+            "    done",
+            "    case $first in",
+            f'        "") COMPREPLY=($(compgen -W "{" ".join(page.words)}" -- "$cur")) ;;',
+        ]
         for name, found in page.behind.items():
-            lines.append(f'        {name}) [ $COMP_CWORD -eq $((i + 1)) ] && COMPREPLY=($(compgen -W "{" ".join(found)}" -- "$cur")) ;;')
+            lines.append(
+                f'        {name}) [ $COMP_CWORD -eq $((i + 1)) ] && COMPREPLY=($(compgen -W "{" ".join(found)}" -- "$cur")) ;;'
+            )
         lines.append("    esac")
     lines += ["}", f"complete -o default -F {function} {page.name}"]
     return "\n".join(lines) + "\n"
@@ -189,11 +234,19 @@ def bash(page: Page) -> str:
 def zsh(page: Page) -> str:
     lines = [f"#compdef {page.name}", ""]
     if page.words:
-        lines += ["local -a words_here", "if (( CURRENT == 2 )); then", f"    words_here=({_described(page.words)})",
-                  "    _describe -t commands command words_here", "fi"]  # fmt: skip
+        lines += [
+            "local -a words_here",
+            "if (( CURRENT == 2 )); then",
+            f"    words_here=({_described(page.words)})",
+            "    _describe -t commands command words_here",
+            "fi",
+        ]
     for number, (name, found) in enumerate(page.behind.items()):
-        lines += [f'{"if" if number == 0 else "elif"} [[ $words[2] == {name} ]] && (( CURRENT == 3 )); then',
-                  f"    words_here=({_described(found)})", "    _describe -t commands command words_here"]  # fmt: skip
+        lines += [
+            f"{'if' if number == 0 else 'elif'} [[ $words[2] == {name} ]] && (( CURRENT == 3 )); then",
+            f"    words_here=({_described(found)})",
+            "    _describe -t commands command words_here",
+        ]
     if page.behind:
         lines.append("fi")
     specs = [_zsh_option(option, name) for option in page.options for name in _names(option)]
@@ -227,7 +280,9 @@ def fish(page: Page) -> str:
     for option in page.options:
         names = [f"-l {n}" if len(n) > 1 else f"-s {n}" for n in _names(option)]
         text = _quiet(" ".join(option.text.split()))
-        lines.append(f"complete -c {page.name} {' '.join(names)}{' -r' if option.value and not option.optional else ''} -d '{text}'")
+        lines.append(
+            f"complete -c {page.name} {' '.join(names)}{' -r' if option.value and not option.optional else ''} -d '{text}'"
+        )
     return "\n".join(lines) + "\n"
 
 

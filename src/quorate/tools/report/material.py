@@ -113,7 +113,10 @@ def _parts(node: _Node, asked: courier.Collect, execute: Execute) -> Iterator[tu
     """All but the scheduler's inputs, as it is: whoever calls masks it."""
     parts: dict[str, Callable[[], str]] = {
         "log.txt": lambda: log_of(node.log, asked.since, asked.until),
-        **{"logs/" + path.strip("/").replace("/", "_"): partial(_file_between, path, asked.since, asked.until) for path in asked.logs},
+        **{
+            "logs/" + path.strip("/").replace("/", "_"): partial(_file_between, path, asked.since, asked.until)
+            for path in asked.logs
+        },
         "cib.xml": lambda: _cib(node, execute),
         "changes.txt": lambda: _changes(node, asked),
         "quorate.toml": lambda: node.text,
@@ -124,9 +127,6 @@ def _parts(node: _Node, asked: courier.Collect, execute: Execute) -> Iterator[tu
     for name, part in parts.items():
         if _is_wanted(name, asked):
             yield name, part()
-
-
-# ---- parts -----------------------------------------------------------------------------------------------------------
 
 
 def _command(node: _Node, command: tuple[str, ...], execute: Execute) -> str:
@@ -161,9 +161,14 @@ def _program(argv: tuple[str, ...]) -> str:
         return f"{argv[0]} is not installed\n"
     try:
         done = subprocess.run(
-            [path, *argv[1:]], capture_output=True, text=True, errors="replace", timeout=PROGRAM_SECONDS, check=False,
+            [path, *argv[1:]],
+            capture_output=True,
+            text=True,
+            errors="replace",
+            timeout=PROGRAM_SECONDS,
+            check=False,
             stdin=subprocess.DEVNULL,
-        )  # fmt: skip
+        )
     except (OSError, subprocess.TimeoutExpired) as error:
         return f"{' '.join(argv)}: {error}\n"
     return done.stdout + done.stderr
@@ -214,20 +219,22 @@ def _recordings(node: _Node, asked: courier.Collect, masks: Masks) -> dict[str, 
     wanted = msgspec.msgpack.encode((node.state, asked.since, asked.until, asked.masks))
     try:
         done = subprocess.run(
-            python.module("quorate.tools.report.recordings"), input=wanted, capture_output=True, timeout=RECORDINGS_SECONDS,
+            python.module("quorate.tools.report.recordings"),
+            input=wanted,
+            capture_output=True,
+            timeout=RECORDINGS_SECONDS,
             check=True,
-        )  # fmt: skip
+        )
         found, counts = decode_msgpack(done.stdout, tuple[dict[str, bytes], dict[str, int]])
     except subprocess.TimeoutExpired:
-        return {"recording/LEFT_OUT": f"It took more than {RECORDINGS_SECONDS:g} s; make a report of a shorter time.\n".encode()}
+        return {
+            "recording/LEFT_OUT": f"It took more than {RECORDINGS_SECONDS:g} s; make a report of a shorter time.\n".encode()
+        }
     except (OSError, subprocess.CalledProcessError, msgspec.MsgspecError) as error:
         told = getattr(error, "stderr", b"") or str(error).encode()
         return {"recording/LEFT_OUT": masks.text(told.decode(errors="replace")).encode()}
     masks.counts |= Counter(counts)
     return found
-
-
-# ---- logs ------------------------------------------------------------------------------------------------------------
 
 
 def log_of(path: str, since: int, until: int) -> str:

@@ -31,7 +31,7 @@ BYTES_MAX = 4 * 1024 * 1024  # of all files in a report, packed
 EVENTS_MAX = 30_000  # of files with secrets: to take these out takes about a millisecond for each event
 _MORE = b"There are more of that time than fit into a report. Make one of a shorter time (--from, --to); they are on the node.\n"
 _FRAME_EVENTS = 5_000
-_PROGRAM = lazy_pattern(r'''("(?:command|url)":)("(?:[^"\\]|\\.)*")''')  # in JSON
+_PROGRAM = lazy_pattern(r"""("(?:command|url)":)("(?:[^"\\]|\\.)*")""")  # in JSON
 _IN_ATTRIBUTES = {'"': "&quot;", "\n": "&#10;", "\r": "&#13;", "\t": "&#9;"}  # beside what is escaped everywhere
 _TELLING_CHARACTERS = 8  # a value as long as this is looked for in what leaves the node
 
@@ -60,7 +60,9 @@ class Marks(Masks):
 
     def xml(self, data: bytes) -> bytes:
         """An XML document without its secrets. It stays as it is where nothing is hidden."""
-        root = etree.fromstring(data, etree.XMLParser(resolve_entities=False, no_network=True, load_dtd=False, huge_tree=True))
+        root = etree.fromstring(
+            data, etree.XMLParser(resolve_entities=False, no_network=True, load_dtd=False, huge_tree=True)
+        )
         before = etree.tostring(root)
         for element in root.iter():
             self._element(element)
@@ -108,7 +110,10 @@ def recordings(state: Path, since: int, until: int, marks: Marks) -> Iterator[tu
         try:
             data, played = _without_secrets(data, opening, marks)
         except (RecordingError, MomentError, CheckpointError, Unmaskable) as error:
-            yield f"{name}.LEFT_OUT", f"Its secrets cannot be taken out of it, because {error}. It is on the node.\n".encode()
+            yield (
+                f"{name}.LEFT_OUT",
+                f"Its secrets cannot be taken out of it, because {error}. It is on the node.\n".encode(),
+            )
             continue
         left, events = left - len(data), events - played
         if left < 0:

@@ -44,7 +44,9 @@ IsOwn = Callable[[str, int], bool]
 
 @click.command()
 @click.argument("path", required=False)
-@click.option("--config", type=click.Path(dir_okay=False), help="The same as PATH. Other commands have this option, too.")
+@click.option(
+    "--config", type=click.Path(dir_okay=False), help="The same as PATH. Other commands have this option, too."
+)
 def check(path: str | None, config: str | None) -> int:
     """Check quorate.toml and whether this machine fits it.
 
@@ -76,12 +78,22 @@ def examine(settings: Settings) -> Iterator[MachineProblem]:
     """Everything about this machine that does not fit the settings, worst first within each part."""
     yield from examine_machine(settings)
     for each in settings.advice():
-        yield MachineProblem(fatal=False, place=settings.source, said=with_remedy(each.what, each.remedy), code=each.code)
+        yield MachineProblem(
+            fatal=False, place=settings.source, said=with_remedy(each.what, each.remedy), code=each.code
+        )
 
 
 def examine_machine(settings: Settings) -> Iterator[MachineProblem]:
     """The same without what follows from the file alone."""
-    of_node = (_examine_rights, _examine_accounts, _examine_key, _examine_links, _examine_places, _examine_self_fence, _examine_watchdog)
+    of_node = (
+        _examine_rights,
+        _examine_accounts,
+        _examine_key,
+        _examine_links,
+        _examine_places,
+        _examine_self_fence,
+        _examine_watchdog,
+    )
     for part in (*of_node, _examine_arbiters, examine_console):
         yield from part(settings)
     yield from networkd.examine()
@@ -96,7 +108,9 @@ def _examine_rights(settings: Settings) -> Iterator[MachineProblem]:
     source = Path(settings.source).absolute()
     for path in _with_directories(source):
         if who := open_to_others(path):
-            yield MachineProblem(fatal=False, place=str(path), said=say("machine.names-commands", who=who), lines=_closing(path))
+            yield MachineProblem(
+                fatal=False, place=str(path), said=say("machine.names-commands", who=who), lines=_closing(path)
+            )
 
 
 def _examine_accounts(settings: Settings) -> Iterator[MachineProblem]:
@@ -128,7 +142,11 @@ def open_to_others(path: Path) -> Said:
         facts = os.stat(path)
     except OSError:
         return ""
-    if facts.st_uid not in (0, os.geteuid(), os.stat("/").st_uid):  # the last is the host's root, as a user namespace shows it
+    if facts.st_uid not in (
+        0,
+        os.geteuid(),
+        os.stat("/").st_uid,
+    ):  # the last is the host's root, as a user namespace shows it
         return say("machine.of-user", user=_name(pwd.getpwuid, facts.st_uid))
     if stat.S_ISDIR(facts.st_mode) and facts.st_mode & stat.S_ISVTX:  # as /tmp: nobody replaces a file of others
         return ""
@@ -173,7 +191,9 @@ def as_at_start(settings: Settings, problems: Iterable[MachineProblem]) -> list[
     `quorate check` stays strict, because it must find a typo in any address."""
     found = list(problems)
     places = {_place_of(settings, link) for link in settings.my_links}
-    if settings.engine != "heartbeat" or all(any(each.fatal and each.place == place for each in found) for place in places):
+    if settings.engine != "heartbeat" or all(
+        any(each.fatal and each.place == place for each in found) for place in places
+    ):
         return found
     return [replace(each, fatal=False) if any(each.place == place for place in places) else each for each in found]
 
@@ -205,7 +225,9 @@ def examine_address(place: str, address: str, port: int, is_own: IsOwn) -> Itera
                 if error.errno == errno.EADDRINUSE and is_own(address, port):
                     return
                 is_refused = isinstance(error, PermissionError)
-                yield MachineProblem(fatal=True, place=place, said=_bind_trouble(error, address, port), is_refused=is_refused)
+                yield MachineProblem(
+                    fatal=True, place=place, said=_bind_trouble(error, address, port), is_refused=is_refused
+                )
                 return
 
 
@@ -250,7 +272,9 @@ def _examine_device(place: str, link: SerialLink, node: str) -> Iterator[Machine
     try:
         facts = os.stat(device)
     except OSError as error:
-        problem = with_remedy(say("flaws.at", place=device, problem=error.strerror or ""), say("machine.load-serial-driver"))
+        problem = with_remedy(
+            say("flaws.at", place=device, problem=error.strerror or ""), say("machine.load-serial-driver")
+        )
         yield MachineProblem(fatal=True, place=place, said=problem, is_refused=isinstance(error, PermissionError))
         return
     if not stat.S_ISCHR(facts.st_mode):
@@ -283,7 +307,9 @@ def _examine_places(settings: Settings) -> Iterator[MachineProblem]:
         problem = with_remedy(say("machine.path-long", most=SOCKET_PATH_MAX), say("machine.shorten-path"))
         yield MachineProblem(fatal=True, place=f"{settings.source}: run_dir", said=problem)
     if settings.log_file and not Path(settings.log_file).parent.is_dir():
-        problem = with_remedy(say("machine.no-directory", path=str(Path(settings.log_file).parent)), say("machine.make-or-name-another"))
+        problem = with_remedy(
+            say("machine.no-directory", path=str(Path(settings.log_file).parent)), say("machine.make-or-name-another")
+        )
         yield MachineProblem(fatal=True, place=f"{settings.source}: log_file", said=problem)
     if os.path.realpath(settings.state_dir) == os.path.realpath(settings.run_dir):
         problem = with_remedy(say("machine.same-directory"), say("machine.part-directories"))
@@ -311,14 +337,24 @@ def _examine_watchdog(settings: Settings) -> Iterator[MachineProblem]:
     try:
         found = os.stat(device)
     except OSError as error:
-        problem = with_remedy(say("machine.no-watchdog", device=device, error=error.strerror or ""), say("machine.load-watchdog"))
-        yield MachineProblem(fatal=False, place=place, said=problem, code="watchdog-missing", is_refused=isinstance(error, PermissionError))
+        problem = with_remedy(
+            say("machine.no-watchdog", device=device, error=error.strerror or ""), say("machine.load-watchdog")
+        )
+        yield MachineProblem(
+            fatal=False,
+            place=place,
+            said=problem,
+            code="watchdog-missing",
+            is_refused=isinstance(error, PermissionError),
+        )
         return
     if not stat.S_ISCHR(found.st_mode) and not stat.S_ISSOCK(found.st_mode):
         problem = with_remedy(say("machine.not-watchdog", device=device), say("machine.correct-watchdog"))
         yield MachineProblem(fatal=False, place=place, said=problem, code="watchdog-missing")
     elif stat.S_ISCHR(found.st_mode):
-        yield from examine_driver(settings, Path(watchdog_driver.directory(os.major(found.st_rdev), os.minor(found.st_rdev))))
+        yield from examine_driver(
+            settings, Path(watchdog_driver.directory(os.major(found.st_rdev), os.minor(found.st_rdev)))
+        )
 
 
 def examine_driver(settings: Settings, directory: Path) -> Iterator[MachineProblem]:
@@ -337,7 +373,9 @@ def examine_driver(settings: Settings, directory: Path) -> Iterator[MachineProbl
     for code, problem in problems.items():
         if problem:
             what, remedy = halves(problem)
-            placed = with_remedy(say("flaws.at", place=f"{settings.watchdog.device}{known.shown}", problem=what), remedy)
+            placed = with_remedy(
+                say("flaws.at", place=f"{settings.watchdog.device}{known.shown}", problem=what), remedy
+            )
             yield MachineProblem(fatal=False, place=f"{settings.source}: watchdog", said=placed, code=code)
 
 
@@ -366,7 +404,6 @@ def faulty_arbiters(settings: Settings) -> dict[str, Said]:
         return {arbiter.name: untried for arbiter in asked}
 
 
-# ---- the console -----------------------------------------------------------------------------------------------------
 # Whether this machine fits the table [console]. A node runs without its console, so nothing here is fatal.
 
 
@@ -392,7 +429,11 @@ def _trouble(address: str, port: int, *, is_own: bool) -> Said:
             if error.errno == errno.EADDRNOTAVAIL:
                 return with_remedy(say("machine.strange-address", address=address), say("machine.write-any-address"))
             if error.errno == errno.EADDRINUSE:
-                return "" if is_own else with_remedy(say("machine.console-port-in-use", port=port), say("machine.choose-another"))
+                return (
+                    ""
+                    if is_own
+                    else with_remedy(say("machine.console-port-in-use", port=port), say("machine.choose-another"))
+                )
             problem = say("machine.port-unusable", address=address, port=port, error=error.strerror or "")
             return with_remedy(problem, say("machine.choose-another"))
     return ""

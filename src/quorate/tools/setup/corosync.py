@@ -72,12 +72,16 @@ def examine(settings: Settings) -> Iterator[MachineProblem]:
     """Everything about Corosync here that does not fit the settings."""
     if locations.corosync_program() is None:
         missing = say("machine.no-corosync")
-        yield MachineProblem(fatal=True, place=f"{settings.source}: engine", said=missing, lines=("apt-get install corosync",))
+        yield MachineProblem(
+            fatal=True, place=f"{settings.source}: engine", said=missing, lines=("apt-get install corosync",)
+        )
     path = locations.corosync_conf_path()
     try:
         text = path.read_text(errors="replace")
     except FileNotFoundError:
-        yield MachineProblem(fatal=True, place=str(path), said=with_remedy(say("machine.no-file"), say("machine.write-conf")))
+        yield MachineProblem(
+            fatal=True, place=str(path), said=with_remedy(say("machine.no-file"), say("machine.write-conf"))
+        )
         return
     except OSError as error:
         yield _unread(path, error)
@@ -101,7 +105,11 @@ def _examine_key(key: Path) -> Iterator[MachineProblem]:
     try:
         facts = os.stat(key)
     except FileNotFoundError:
-        yield MachineProblem(fatal=True, place=str(key), said=with_remedy(say("machine.no-corosync-key"), say("machine.make-corosync-key")))
+        yield MachineProblem(
+            fatal=True,
+            place=str(key),
+            said=with_remedy(say("machine.no-corosync-key"), say("machine.make-corosync-key")),
+        )
         return
     except OSError as error:
         yield _unread(key, error)

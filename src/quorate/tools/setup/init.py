@@ -43,17 +43,26 @@ EXAMPLE = "quorate init --cluster web --node n1=10.0.0.1 --node n2=10.0.0.2"
 )
 @click.option("--port", type=int, default=5405, show_default=True, help="The UDP port of the links.")
 @click.option(
-    "--token-ms", type=int, default=1000, show_default=True,
+    "--token-ms",
+    type=int,
+    default=1000,
+    show_default=True,
     help="After how many milliseconds without a heartbeat a node is lost.",
 )
 @click.option("--baud", type=click.Choice([str(rate) for rate in BAUD_RATES]), default="115200", show_default=True)
 @click.option("--engine", type=click.Choice(["heartbeat", "corosync"]), default="heartbeat", show_default=True)
-@click.option("--corosync-conf", metavar="PATH", help="With --engine corosync: Corosync's file. Default: /etc/corosync/corosync.conf.")
+@click.option(
+    "--corosync-conf",
+    metavar="PATH",
+    help="With --engine corosync: Corosync's file. Default: /etc/corosync/corosync.conf.",
+)
 @click.option("--key-file", help="The path of the key file.")
 @click.option("--state-dir", help="The directory for data that must survive a reboot.")
 @click.option("--run-dir", help="The directory for sockets.")
 @click.option(
-    "--config", "config", metavar="PATH",
+    "--config",
+    "config",
+    metavar="PATH",
     help="The quorate.toml to write. Default: $QUORATE_CONFIG, else the file in /etc/quorate.",
 )
 @click.option("--force", is_flag=True, help="Replace an existing file.")
@@ -164,7 +173,10 @@ def first_configuration(
     engine: str = "heartbeat",
 ) -> str:
     """The text of a new file. Ids are written out, 1, 2, ..., so that a change of address changes nobody's id."""
-    lines = [f"cluster = {toml_text(cluster)}", f"node = {toml_text(this)}  # the only line that differs from node to node"]
+    lines = [
+        f"cluster = {toml_text(cluster)}",
+        f"node = {toml_text(this)}  # the only line that differs from node to node",
+    ]
     lines += [f"{name} = {toml_text(value)}" for name, value in places.items()]
     if engine != "heartbeat":
         lines.append(f"engine = {toml_text(engine)}")

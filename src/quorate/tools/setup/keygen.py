@@ -20,7 +20,9 @@ from ..failure import Exit, fail
 @click.command()
 @click.argument("path", required=False)
 @click.option("--force", is_flag=True, help="Replace an existing key file. The new key has the next epoch.")
-@click.option("--rotate", is_flag=True, help="Begin to change the key of a running cluster: add the next key to the file.")
+@click.option(
+    "--rotate", is_flag=True, help="Begin to change the key of a running cluster: add the next key to the file."
+)
 @click.option("--finish", is_flag=True, help="End the change of the key: keep only the newer key.")
 def keygen(path: str | None, force: bool, rotate: bool, finish: bool) -> int:
     """Create the key file of the cluster.
@@ -53,7 +55,9 @@ def keygen(path: str | None, force: bool, rotate: bool, finish: bool) -> int:
         epoch = _next_epoch(target)
     key = authkey.AuthKey(epoch=epoch, secret=secrets.token_bytes(authkey.SECRET_BYTES))
     return _write_keys(
-        target, [key], f"{target}: new key, epoch {epoch}. Every node needs it: `quorate invite` gives it to the others."
+        target,
+        [key],
+        f"{target}: new key, epoch {epoch}. Every node needs it: `quorate invite` gives it to the others.",
     )
 
 
@@ -96,9 +100,7 @@ def _write_keys(target: Path, keys: Sequence[authkey.AuthKey], done: str) -> int
     try:
         write_whole(target, authkey.render(keys), mode=0o600)
     except OSError as error:
-        return fail(
-            Exit.CANTCREAT, f"{target} cannot be written ({error.strerror}); run as root or name another place"
-        )
+        return fail(Exit.CANTCREAT, f"{target} cannot be written ({error.strerror}); run as root or name another place")
     click.echo(done)
     return Exit.OK
 

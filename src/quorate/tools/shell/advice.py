@@ -22,14 +22,18 @@ def on_words(words: Sequence[str]) -> Iterator[str]:
     if command in ("ms", "master"):
         rest = list(words[1:])
         if "meta" not in rest:  # in front of options that stand where parameters do
-            place = next((at for at, word in enumerate(rest) if at > 1 and word.partition("=")[0] in RESOURCE), len(rest))
+            place = next(
+                (at for at, word in enumerate(rest) if at > 1 and word.partition("=")[0] in RESOURCE), len(rest)
+            )
             rest.insert(place, "meta")
         told = shlex.join(["clone", *rest, "promotable=true"])
         yield f"{command} is an old word; today: {told}"
     if command in ("primitive", "rsc_template") and "op" in words:
         if any(word.startswith("requires=") for word in words[list(words).index("op") :]):
             yield "requires of an operation is an old spelling; it is stored for the resource: meta requires=..."
-    old_roles = [w for w in words[1:] if w.rpartition(":")[2] in ("Master", "Slave") or w in ("role=Master", "role=Slave")]
+    old_roles = [
+        w for w in words[1:] if w.rpartition(":")[2] in ("Master", "Slave") or w in ("role=Master", "role=Slave")
+    ]
     if old_roles and command not in ("ms", "master"):
         yield "the roles Master and Slave are called Promoted and Unpromoted today; the old words still work"
 
@@ -55,19 +59,25 @@ def _property(element: Element, said: Collection[str]) -> Iterator[str]:
         if name not in said and "xml" not in said:
             continue
         if name in ("no-quorum-policy", "no_quorum_policy") and value == "ignore":
-            yield ("no-quorum-policy=ignore lets both halves of a split cluster run the same resources: data can be lost. "
-                   "With two nodes use two_node quorum and fencing instead")  # fmt: skip
+            yield (
+                "no-quorum-policy=ignore lets both halves of a split cluster run the same resources: data can be lost. "
+                "With two nodes use two_node quorum and fencing instead"
+            )
         if name in ("stonith-enabled", "fencing-enabled", "stonith_enabled") and boolean(value) is False:
-            yield ("without fencing a node that does not answer is taken for dead while it may still write: data can be "
-                   "lost. Configure a fence device before there is data")  # fmt: skip
+            yield (
+                "without fencing a node that does not answer is taken for dead while it may still write: data can be "
+                "lost. Configure a fence device before there is data"
+            )
 
 
 def _shared_address(found: Object) -> Iterator[str]:
     for member in members(found.element):
         for primitive in member.iter("primitive"):
             if primitive.get("type") in _ADDRESS_AGENTS:
-                yield (f"{found.id} puts the address of {primitive.get('id')} on every node at once, which the kernel cannot "
-                       "share by itself (CLUSTERIP is gone); use ocf:quorate:SharedAddress, or do not clone it")  # fmt: skip
+                yield (
+                    f"{found.id} puts the address of {primitive.get('id')} on every node at once, which the kernel cannot "
+                    "share by itself (CLUSTERIP is gone); use ocf:quorate:SharedAddress, or do not clone it"
+                )
 
 
 def _one_member(found: Object) -> Iterator[str]:

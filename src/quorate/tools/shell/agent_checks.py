@@ -42,14 +42,13 @@ def unknown_name(text: str, hint: str) -> Remark:
     return Remark(error=False, text=f"{text}{hint}", is_misspelt=bool(hint))
 
 
-# ---- agents and parameters -------------------------------------------------------------------------------------------
-
-
 _SUPPLIED = frozenset({"action", "plug", "port", "nodename", "uuid"})  # the cluster gives them to fence agents
 _ALWAYS = frozenset({"trace_ra", "trace_file", "trace_dir", "trace_log"})
 _ACTIONS_CHECKED = ("start", "stop")
 _OPERATION_TIMES = ("interval", "timeout", "start-delay", "on-fail")  # one letter off, nobody would notice
-_OF_STANDARD = frozenset({"reload", "reload-agent", "status", "validate-all", "meta-data"})  # pcs writes those that an agent once had
+_OF_STANDARD = frozenset(
+    {"reload", "reload-agent", "status", "validate-all", "meta-data"}
+)  # pcs writes those that an agent once had
 _OPERATION_NAMES = frozenset({"monitor", "start", "stop", "promote", "demote", "notify", "migrate_to", "migrate_from"})
 
 
@@ -96,14 +95,21 @@ def _parameters(
                 yield error(f"{found.id}: the required parameter {each.name!r} is missing")
     for name in given:
         if name not in allowed:
-            hint = f"; did you mean '$id={given[name]}'?" if name == "id" else did_you_mean(name, sorted(allowed - _ALWAYS))
+            hint = (
+                f"; did you mean '$id={given[name]}'?"
+                if name == "id"
+                else did_you_mean(name, sorted(allowed - _ALWAYS))
+            )
             yield error(f"{found.id}: parameter {name!r} is not known{hint}")
 
 
 def taken_twice(changed: Iterable[Object], lookup: dict[str, Object], book: AgentBook) -> Iterator[Remark]:
     """What only one resource may have, such as an address: both would run, and take it from each other."""
     new = {found.id for found in changed if found.keyword == "primitive" and found.element.get("class") == "ocf"}
-    groups = {spec: _unique_groups(book.metadata(spec)) for spec in {spec_of(lookup[id].element) for id in new if id in lookup}}
+    groups = {
+        spec: _unique_groups(book.metadata(spec))
+        for spec in {spec_of(lookup[id].element) for id in new if id in lookup}
+    }
     first: dict[tuple[str, str], str] = {}
     for other in lookup.values() if groups else ():
         if other.keyword != "primitive":
@@ -116,7 +122,9 @@ def taken_twice(changed: Iterable[Object], lookup: dict[str, Object], book: Agen
             holder = first.setdefault((spec, pairs), other.id)
             if holder != other.id and {holder, other.id} & new:
                 late, early = (other.id, holder) if other.id in new else (holder, other.id)
-                yield Remark(error=False, text=f"{late}: {early} has {pairs} too, and loses it when {late} stops", about=late)
+                yield Remark(
+                    error=False, text=f"{late}: {early} has {pairs} too, and loses it when {late} stops", about=late
+                )
 
 
 def _unique_groups(known: Metadata | None) -> list[list[str]]:
@@ -142,18 +150,19 @@ def _has_reference(element: Element) -> bool:
     )
 
 
-# ---- operations ------------------------------------------------------------------------------------------------------
-
-
 def default_timeout(configuration: Element) -> str | None:
     pair = configuration.find("op_defaults/meta_attributes/nvpair[@name='timeout']")
     return pair.get("value") if pair is not None else None
 
 
 def _operations(
-    found: Object, element: Element, template: Element | None, known: Metadata, default: str | None,
+    found: Object,
+    element: Element,
+    template: Element | None,
+    known: Metadata,
+    default: str | None,
     lookup: dict[str, Object],
-) -> Iterator[Remark]:  # fmt: skip
+) -> Iterator[Remark]:
     own = list(element.iterfind("operations/op"))
     inherited = list(template.iterfind("operations/op")) if template is not None else []
     seen: set[tuple[str, str, str]] = set()
@@ -168,8 +177,10 @@ def _operations(
         if any(op.get("name") == name and _timeout(op) is not None for op in (*own, *inherited)):
             continue
         if (_milliseconds(default) or 0) < advised.timeout_ms:
-            yield warning(f"{found.id}: default timeout {default} for {name} is smaller than the advised "
-                           f"{interval_text(advised.timeout_ms)}")  # fmt: skip
+            yield warning(
+                f"{found.id}: default timeout {default} for {name} is smaller than the advised "
+                f"{interval_text(advised.timeout_ms)}"
+            )
 
 
 def _operation(found: Object, op: Element, known: Metadata, seen: set[tuple[str, str, str]]) -> Iterator[Remark]:
@@ -177,7 +188,9 @@ def _operation(found: Object, op: Element, known: Metadata, seen: set[tuple[str,
     for time in ("interval", "timeout", "start-delay"):
         value = op.get(time)
         if value and _milliseconds(value) is None:
-            yield warning(f"{found.id}: {time}={value} of {name} is no time, so the cluster leaves it out; write it like 10s")
+            yield warning(
+                f"{found.id}: {time}={value} of {name} is no time, so the cluster leaves it out; write it like 10s"
+            )
     advised = known.action(name, op.get("role"))
     if advised is None and name not in _OPERATION_NAMES and not known.has_action(name):
         hint = did_you_mean(name, sorted({*_OPERATION_NAMES, *(each.name for each in known.actions)}))
@@ -188,7 +201,10 @@ def _operation(found: Object, op: Element, known: Metadata, seen: set[tuple[str,
         return
     for pair in op.iterfind("instance_attributes/nvpair"):
         if hint := did_you_mean(pair.get("name") or "", _OPERATION_TIMES):
-            yield unknown_name(f"{found.id}: {pair.get('name')} of {name} is given to the agent and is no option of the operation", hint)
+            yield unknown_name(
+                f"{found.id}: {pair.get('name')} of {name} is given to the agent and is no option of the operation",
+                hint,
+            )
     if name == "monitor":
         length = _milliseconds(interval)
         advice = interval_text(advised.interval_ms) if advised is not None and advised.interval_ms else "None"
@@ -201,8 +217,10 @@ def _operation(found: Object, op: Element, known: Metadata, seen: set[tuple[str,
     timeout = _timeout(op)
     if timeout is not None and advised is not None and advised.timeout_ms is not None:
         if (_milliseconds(timeout) or 0) < advised.timeout_ms:
-            yield warning(f"{found.id}: specified timeout {timeout} for {name} is smaller than the advised "
-                           f"{interval_text(advised.timeout_ms)}")  # fmt: skip
+            yield warning(
+                f"{found.id}: specified timeout {timeout} for {name} is smaller than the advised "
+                f"{interval_text(advised.timeout_ms)}"
+            )
 
 
 def _timeout(op: Element) -> str | None:
@@ -218,11 +236,12 @@ def _milliseconds(text: str) -> int | None:
     return parse_interval_ms(text, None)
 
 
-# ---- capabilities ----------------------------------------------------------------------------------------------------
 # What a configuration asks of an agent that does not have it: to be promoted, to be moved while it runs.
 
 
-def lacking_capabilities(found: Object, promotable: bool, lookup: Mapping[str, Object], book: AgentBook) -> Iterator[str]:
+def lacking_capabilities(
+    found: Object, promotable: bool, lookup: Mapping[str, Object], book: AgentBook
+) -> Iterator[str]:
     """One sentence for each action that an agent in `found` will be asked for in vain. `promotable`: whether it is a clone of that kind."""
     for primitive in found.element.iter("primitive"):
         holder = lookup.get(primitive.get("template") or "")
@@ -231,8 +250,10 @@ def lacking_capabilities(found: Object, promotable: bool, lookup: Mapping[str, O
         if known is None or not spec.startswith("ocf:"):
             continue
         if promotable and not known.has_action("promote"):
-            yield (f"{found.id}: {spec} has no action promote, so {primitive.get('id')} will be stopped everywhere; make it a clone "
-                   "without promotable=true")  # fmt: skip
+            yield (
+                f"{found.id}: {spec} has no action promote, so {primitive.get('id')} will be stopped everywhere; make it a clone "
+                "without promotable=true"
+            )
         if _is_migrated(primitive) and not (known.has_action("migrate_to") and known.has_action("migrate_from")):
             yield f"{primitive.get('id')}: allow-migrate has no effect, {spec} cannot be moved while it runs: it is stopped and started"
 

@@ -39,7 +39,9 @@ class AgentBook:
             self.old_spellings.append(f"{spec} is written {parts[0]}:{parts[2]} today")
             parts = [parts[0], parts[2]]
         if len(parts) > 3 or not all(parts):
-            raise LanguageError("this is no agent", near=spec, remedy="write [CLASS:[PROVIDER:]]TYPE, as in ocf:heartbeat:IPaddr2")
+            raise LanguageError(
+                "this is no agent", near=spec, remedy="write [CLASS:[PROVIDER:]]TYPE, as in ocf:heartbeat:IPaddr2"
+            )
         if len(parts) == 3:
             return parts[0], parts[1], parts[2]
         if len(parts) == 2 and parts[0] != "ocf":

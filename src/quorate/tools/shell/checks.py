@@ -79,8 +79,14 @@ def check(cib: Cib, changed: Iterable[Object], book: AgentBook, now: float) -> l
     default = default_timeout(configuration)
     for found in changed:
         findings += _about(_object(found, lookup, nodes, book, default), found.id)
-        findings += (Remark(error=False, text=f"{found.id}: {in_words(said)}", about=found.id) for said in half_read(found.element))
-        findings += (Remark(error=False, text=f"{found.id}: {in_words(said)}", about=found.id) for _, said in unsure_dates(found.element))
+        findings += (
+            Remark(error=False, text=f"{found.id}: {in_words(said)}", about=found.id)
+            for said in half_read(found.element)
+        )
+        findings += (
+            Remark(error=False, text=f"{found.id}: {in_words(said)}", about=found.id)
+            for _, said in unsure_dates(found.element)
+        )
         problems = unreadable(found.element, int(now))
         findings += (Remark(error=True, text=f"{found.id}: {in_words(said)}", about=found.id) for said in problems)
     return list(dict.fromkeys(findings))
@@ -131,16 +137,22 @@ def _banned_everywhere(ws: WorkingSet, changed: Collection[str]) -> Iterator[Rem
         bans: dict[str, set[int]] = {}
         for location in rsc.locations:
             if location.role is Role.UNKNOWN and location.id not in passing:
-                bans.setdefault(location.id, set()).update(at for at, score in location.scores.items() if score <= -INFINITY)
+                bans.setdefault(location.id, set()).update(
+                    at for at, score in location.scores.items() if score <= -INFINITY
+                )
         bans = {name: nodes for name, nodes in bans.items() if nodes}
         blamed = next((name for name in bans if name in changed), None)
         if blamed is not None and len(set().union(*bans.values())) == len(ws.nodes):
-            yield Remark(error=False, text=f"{rsc.id} may run on no node: {', '.join(bans)} forbid them all", about=blamed)
+            yield Remark(
+                error=False, text=f"{rsc.id} may run on no node: {', '.join(bans)} forbid them all", about=blamed
+            )
 
 
 def _may_pass(location: Element) -> bool:
     by_attribute = (each.get("attribute", "") for each in location.iter("expression"))
-    return next(location.iter("date_expression"), None) is not None or any(not name.startswith("#") for name in by_attribute)
+    return next(location.iter("date_expression"), None) is not None or any(
+        not name.startswith("#") for name in by_attribute
+    )
 
 
 def _retired(cib: Cib) -> Iterator[Remark]:
@@ -151,12 +163,16 @@ def _retired(cib: Cib) -> Iterator[Remark]:
 def _option_values(cib: Cib) -> Iterator[Remark]:
     for report in check_cluster_options(cib.root):
         if report.severity is Severity.ERROR:
-            yield Remark(error=True, text=report.message, about=(report.place.id or "") if report.place is not None else "")
+            yield Remark(
+                error=True, text=report.message, about=(report.place.id or "") if report.place is not None else ""
+            )
 
 
 def _overruled(cib: Cib) -> Iterator[Remark]:
     for report in overruled_options(cib.root):
-        yield Remark(error=False, text=report.message, about=(report.place.id or "") if report.place is not None else "")
+        yield Remark(
+            error=False, text=report.message, about=(report.place.id or "") if report.place is not None else ""
+        )
 
 
 def _cluster_options(cib: Cib, now: float) -> Iterator[Remark]:
@@ -164,8 +180,10 @@ def _cluster_options(cib: Cib, now: float) -> Iterator[Remark]:
     if options.stonith_enabled and cib.configuration.find("resources//primitive") is not None:
         devices = [p for p in cib.configuration.iter("primitive", "template") if p.get("class") == "stonith"]
         if not devices and not options.have_watchdog:
-            yield error("resources would not be started: fencing is on and there is no fence device; configure one, or "
-                         "set stonith-enabled=false where no data can be lost")  # fmt: skip
+            yield error(
+                "resources would not be started: fencing is on and there is no fence device; configure one, or "
+                "set stonith-enabled=false where no data can be lost"
+            )
 
 
 def _undefended(cib: Cib, now: float) -> Iterator[Remark]:
@@ -174,8 +192,10 @@ def _undefended(cib: Cib, now: float) -> Iterator[Remark]:
 
     names = refused_resources(cib.root, int(now))
     if names:
-        text = (f"two nodes without fencing and without an arbiter would both run {', '.join(names)} when they lose sight of each other: "
-                f"not started until there is one of them, or {OPTION}={ACCEPTED} is set")  # fmt: skip
+        text = (
+            f"two nodes without fencing and without an arbiter would both run {', '.join(names)} when they lose sight of each other: "
+            f"not started until there is one of them, or {OPTION}={ACCEPTED} is set"
+        )
         yield Remark(error=False, text=text, is_note=True)
 
 
@@ -202,9 +222,6 @@ def _left_behind(cib: Cib, changed: Iterable[Object]) -> Iterator[Remark]:
     for name in left_behind(cib, primitives):
         text = f"{in_words(say('advice.data-stays', service=name))}. {in_words(say('advice.take-data-along'))}"
         yield Remark(error=False, text=text, is_note=True)
-
-
-# ---- constraints ----------------------------------------------------------------------------------------------------
 
 
 def _constraint(constraint: Element, lookup: dict[str, Object], nodes: set[str]) -> Iterator[Remark]:
@@ -257,15 +274,14 @@ def _topology(found: Object, lookup: dict[str, Object], nodes: set[str]) -> Iter
                 yield warning(f"{found.id}: {device} not a stonith resource")
 
 
-# ---- resources ------------------------------------------------------------------------------------------------------
-
-
 def _object(
     found: Object, lookup: dict[str, Object], nodes: set[str], book: AgentBook, default: str | None
 ) -> Iterator[Remark]:
     if found.keyword in ("primitive", "rsc_template", "alert"):
         for pair in obscured(found.element):
-            yield warning(f"{found.id}: {pair.get('name')} is {HIDDEN_VALUE}, as `show` writes a secret; give the value itself")
+            yield warning(
+                f"{found.id}: {pair.get('name')} is {HIDDEN_VALUE}, as `show` writes a secret; give the value itself"
+            )
     if found.keyword in ("primitive", "rsc_template"):
         yield from of_agent(found, lookup, book, default)
         yield from (warning(f"{id}: {in_words(said)}") for id, said in unsupported.dlm_users(found.element))
@@ -277,7 +293,9 @@ def _object(
         yield from _meta(found)
         yield from _misplaced(found)
         yield from _shared_address(found)
-        for text in lacking_capabilities(found, is_promotable(found.element) and found.element.tag != "bundle", lookup, book):
+        for text in lacking_capabilities(
+            found, is_promotable(found.element) and found.element.tag != "bundle", lookup, book
+        ):
             yield Remark(error=False, text=text, is_note=True)
     elif found.kind.section == "constraints":
         yield from _changed_constraint(found, lookup, nodes)
@@ -286,7 +304,9 @@ def _object(
     elif found.keyword == "alert":
         for pair in found.element.iterfind(".//instance_attributes/nvpair"):
             if chooses_code(name := pair.get("name") or ""):
-                yield warning(f"{found.id}: {name} is not given to the agent: it decides which code runs; set it in the agent itself")
+                yield warning(
+                    f"{found.id}: {name} is not given to the agent: it decides which code runs; set it in the agent itself"
+                )
     elif found.keyword == "property" and _is_the_clusters(found.element):
         yield from _unknown(found, set(CLUSTER))
     elif found.keyword in ("rsc_defaults", "op_defaults"):
@@ -299,7 +319,9 @@ def _object(
 
 def _is_the_clusters(options: Element) -> bool:
     """Other programs keep values in sets of their own, such as the site states of SAP HANA."""
-    return options.get("id") == PROPERTY_SET or any(pair.get("name") in CLUSTER for pair in options.iterchildren("nvpair"))
+    return options.get("id") == PROPERTY_SET or any(
+        pair.get("name") in CLUSTER for pair in options.iterchildren("nvpair")
+    )
 
 
 def _unknown(found: Object, known: set[str]) -> Iterator[Remark]:
@@ -309,7 +331,9 @@ def _unknown(found: Object, known: set[str]) -> Iterator[Remark]:
             continue
         answer = without_effect(name) if found.keyword == "property" else None
         if (place := NEW_PLACES.get(name.replace("_", "-"))) is not None and answer is not None:
-            yield warning(f"{found.id}: {name} is old and counts only until `crm configure upgrade`; set {place[1]} in {place[0]}")
+            yield warning(
+                f"{found.id}: {name} is old and counts only until `crm configure upgrade`; set {place[1]} in {place[0]}"
+            )
             continue
         if answer is None:
             yield unknown_name(f"{found.id}: unknown attribute '{name}'", did_you_mean(name, sorted(known)))
@@ -324,9 +348,13 @@ def _shared_port(bundle: Element) -> Iterator[Remark]:
         return
     beside = (*bundle.itersiblings("bundle", preceding=True), *bundle.itersiblings("bundle"))
     for other in [each.get("id") for each in beside if bundles.port_on_machine(each) == port]:
-        yield warning(f"{id}: {other} has control-port={port} too, so they cannot run on the same node; choose another port")
+        yield warning(
+            f"{id}: {other} has control-port={port} too, so they cannot run on the same node; choose another port"
+        )
     if runtime.get("replicas-per-host", "1") != "1":
-        yield warning(f"{id}: replicas on the same node cannot share control-port={port}; give them addresses with ip-range-start")
+        yield warning(
+            f"{id}: replicas on the same node cannot share control-port={port}; give them addresses with ip-range-start"
+        )
 
 
 def _shared_address(found: Object) -> Iterator[Remark]:
@@ -336,8 +364,10 @@ def _shared_address(found: Object) -> Iterator[Remark]:
         return
     for primitive in found.element.iter("primitive"):
         if primitive.get("type") == "IPaddr2":
-            yield warning(f"{found.id}: {primitive.get('id')} cannot be shared by several nodes: IPaddr2 needs CLUSTERIP, "
-                           "which kernels no longer have; use ocf:quorate:SharedAddress instead")  # fmt: skip
+            yield warning(
+                f"{found.id}: {primitive.get('id')} cannot be shared by several nodes: IPaddr2 needs CLUSTERIP, "
+                "which kernels no longer have; use ocf:quorate:SharedAddress instead"
+            )
 
 
 def _meta(found: Object) -> Iterator[Remark]:
@@ -360,7 +390,9 @@ def _misplaced(found: Object) -> Iterator[Remark]:
         for pair in found.element.iterfind("instance_attributes/nvpair"):
             name = pair.get("name") or ""
             if name in _META_KNOWN:
-                yield warning(f"{found.id}: {name} has no effect among the parameters; write: meta {name}={pair.get('value')}")
+                yield warning(
+                    f"{found.id}: {name} has no effect among the parameters; write: meta {name}={pair.get('value')}"
+                )
 
 
 def _target_role(found: Object, value: str) -> Iterator[Remark]:
@@ -369,4 +401,6 @@ def _target_role(found: Object, value: str) -> Iterator[Remark]:
     elif value.capitalize() in ("Promoted", "Unpromoted", "Master", "Slave") and found.kind.section == "resources":
         holders = (found.element, *found.element.iterancestors(*CLONES, "bundle"))
         if not any(is_promotable(each) for each in holders):
-            yield error(f"{found.id}: target-role={value} makes sense for a promotable clone only; say Started or Stopped")
+            yield error(
+                f"{found.id}: target-role={value} makes sense for a promotable clone only; say Started or Stopped"
+            )

@@ -112,7 +112,9 @@ def agent_names(session: Session, words: list[str]) -> list[str]:
 def _primitive(session: Session, words: list[str]) -> Iterable[str]:
     if len(words) <= 2:
         return agent_names(session, words) if len(words) == 2 else ()
-    section = next((w for w in reversed(words[2:-1]) if w in ("params", "meta", "utilization", "op", "operations")), "params")
+    section = next(
+        (w for w in reversed(words[2:-1]) if w in ("params", "meta", "utilization", "op", "operations")), "params"
+    )
     sections = ["params", "meta", "utilization", "op", "operations"]
     if section == "meta":
         return [*_values(words, RESOURCE), *(f"{name}=" for name in RESOURCE), *sections]
@@ -174,7 +176,11 @@ def object_line(keyword: str, session: Session, words: list[str]) -> Iterable[st
         case "location":
             if len(words) == 2:
                 return resources(session, words)
-            return ["rule", "inf:", "-inf:", "role=", "resource-discovery=", *nodes(session, words)] if len(words) > 2 else ()
+            return (
+                ["rule", "inf:", "-inf:", "role=", "resource-discovery=", *nodes(session, words)]
+                if len(words) > 2
+                else ()
+            )
         case "colocation":
             return _constraint(session, words, ("inf:", "-inf:"))
         case "order":
@@ -197,7 +203,11 @@ def object_line(keyword: str, session: Session, words: list[str]) -> Iterable[st
         case "acl_target" | "acl_group":
             return [e.id for e in _objects(session) if e.keyword == "role"] if len(words) > 1 else ()
         case "role":
-            return ("read", "write", "deny", "cib", "status", "xpath:", "ref:", "type:", "property") if len(words) > 1 else ()
+            return (
+                ("read", "write", "deny", "cib", "status", "xpath:", "ref:", "type:", "property")
+                if len(words) > 1
+                else ()
+            )
         case "alert":
             return ("attributes", "meta", "select", "to") if len(words) > 2 else ()
     return ()

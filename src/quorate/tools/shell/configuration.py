@@ -84,8 +84,6 @@ class StagedCib:
         self._series: _Series | None = None
         self._in_step = False
 
-    # ---- what there is ----------------------------------------------------------------------------------------------
-
     @property
     def original(self) -> Cib:
         """The CIB as it was read."""
@@ -191,14 +189,14 @@ class StagedCib:
         self.cib.note_configuration_change()
         return found, notes
 
-    # ---- changing ---------------------------------------------------------------------------------------------------
-
     def context(self) -> Context:
         schema = self.cib.root.get("validate-with") or ""
         return Context(find=self.cib.configured, agent=self.book.resolve, old_acls=schema.startswith("pacemaker-1."))
 
     def _parsed(self, words: list[str], comments: tuple[str, ...]) -> Element:
-        names = self.node_names() if words and keyword_of(words[0]) == "fencing_topology" else ()  # nothing else needs them
+        names = (
+            self.node_names() if words and keyword_of(words[0]) == "fencing_topology" else ()
+        )  # nothing else needs them
         element = parse(words, self.context(), nodes=names)
         _comment(element, comments)
         return element
@@ -219,15 +217,15 @@ class StagedCib:
             pairs = found.element.iter("nvpair")
             self.origins |= {pair.get("id") or "": line for pair in pairs if pair.get("name") in names}
 
-    def put(self, words: list[str], comments: tuple[str, ...] = (), *, line: int, whole: bool = False) -> tuple[Object, list[str]]:
+    def put(
+        self, words: list[str], comments: tuple[str, ...] = (), *, line: int, whole: bool = False
+    ) -> tuple[Object, list[str]]:
         """Create the object, or make it what the line says. `whole`: also nodes and options lose what is not said. `line`: of a file."""
         element = self._parsed(words, comments)
         names, kind = _pair_names(element), kind_for(words, element)
         found, notes = self._line(lambda cib, given: _put(cib, kind, given, whole=whole), element)
         self.remember(found, names, line)
         return found, notes
-
-    # ---- showing ----------------------------------------------------------------------------------------------------
 
     def rendering(self, *, hide: tuple[str, ...] = (), checked: bool = True) -> Rendering:
         referenced = {e.get("id-ref") or "" for e in self.configuration.iter(etree.Element) if e.get("id-ref")}
@@ -245,10 +243,10 @@ class StagedCib:
         if plain:
             how = Rendering(hidden=how.hidden, referenced=how.referenced, nodes=how.nodes, masks_urls=how.masks_urls)
         texts = [(each.element, render(each, how)) for each in chosen]
-        whole = {element for element, text in texts if is_xml(text)}  # with the resources in it, which would be made twice
+        whole = {
+            element for element, text in texts if is_xml(text)
+        }  # with the resources in it, which would be made twice
         return "\n".join(text for element, text in texts if whole.isdisjoint(element.iterancestors()))
-
-    # ---- checking and committing ------------------------------------------------------------------------------------
 
     def findings(self, *, all_objects: bool = False) -> list[Remark]:
         return check(
@@ -262,7 +260,9 @@ class StagedCib:
             return found
         changed = {(each.keyword, each.id) for each in self.changed_objects()}
         before = [each for each in objects(self.original.configuration) if (each.keyword, each.id) in changed]
-        known = {each.text for each in check(self.original, before, self.book, self._session.call.wall()) if each.is_note}
+        known = {
+            each.text for each in check(self.original, before, self.book, self._session.call.wall()) if each.is_note
+        }
         return [each for each in found if not each.is_note or each.text not in known]
 
     def commit(self, *, replace_all: bool = False, forced: bool = False) -> None:
@@ -274,7 +274,9 @@ class StagedCib:
             overtaken = _text(current.configuration) != _text(self.original.configuration)
             if overtaken and not forced and (replace_all or self._session.options.interactive):
                 again = "commit force replace" if replace_all else "commit force"
-                raise CommandFailed(Exit.OLD, f"{OVERTAKEN}; look at `diff`, then `{again}`, or `refresh` to start anew")
+                raise CommandFailed(
+                    Exit.OLD, f"{OVERTAKEN}; look at `diff`, then `{again}`, or `refresh` to start anew"
+                )
             patch = b"" if replace_all else self._patch(current, overtaken=overtaken)
             try:
                 if replace_all:
@@ -377,7 +379,9 @@ def _pair_names(element: Element) -> set[str]:
 def _comment(element: Element, comments: tuple[str, ...]) -> None:
     for text in reversed(comments):
         if "--" not in text:
-            kept = "".join(letter if letter.isprintable() or letter == "\t" else "?" for letter in text)  # what XML can hold
+            kept = "".join(
+                letter if letter.isprintable() or letter == "\t" else "?" for letter in text
+            )  # what XML can hold
             element.insert(0, etree.Comment(kept))
 
 

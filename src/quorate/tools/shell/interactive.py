@@ -47,13 +47,15 @@ class Prompt:
         place = place_of(session)
         star = "*" if session.has_staged_changes else ""
         path = "".join(f"/{name}" for name in self._navigator.path)
-        return FormattedText([
-            ("", "crm("),
-            (_STYLES[self._read(session)], place),
-            ("", f"){path}"),
-            ("ansiyellow", star),
-            ("", "# "),
-        ])  # fmt: skip
+        return FormattedText(
+            [
+                ("", "crm("),
+                (_STYLES[self._read(session)], place),
+                ("", f"){path}"),
+                ("ansiyellow", star),
+                ("", "# "),
+            ]
+        )
 
     def _read(self, session: Session) -> str:
         now = time.clock_gettime_ns(time.CLOCK_BOOTTIME)
@@ -175,7 +177,9 @@ def run(navigator: Navigator) -> int:
         try:
             text = prompts.prompt()
             while text.endswith("\\"):
-                text = text[:-1].rstrip() + " " + asking.prompt("> ")  # a session keeps the prompt that it was given last
+                text = (
+                    text[:-1].rstrip() + " " + asking.prompt("> ")
+                )  # a session keeps the prompt that it was given last
         except KeyboardInterrupt:
             continue
         except EOFError:

@@ -49,10 +49,32 @@ class UsageError(Exception):
     pass
 
 
-_VALUES = {"-f": "file", "--file": "file", "-c": "cib", "--cib": "cib", "-D": "display", "--display": "display",
-           "-H": "history", "--history": "history", "-X": "profile", "--profile": "profile", "--scriptdir": "scripts"}  # fmt: skip
-_FLAGS = {"-F": "force", "--force": "force", "-w": "wait", "--wait": "wait", "-d": "debug", "--debug": "debug",
-          "-R": "regression", "--regression-tests": "regression", "-h": "help", "--help": "help", "--version": "version"}  # fmt: skip
+_VALUES = {
+    "-f": "file",
+    "--file": "file",
+    "-c": "cib",
+    "--cib": "cib",
+    "-D": "display",
+    "--display": "display",
+    "-H": "history",
+    "--history": "history",
+    "-X": "profile",
+    "--profile": "profile",
+    "--scriptdir": "scripts",
+}
+_FLAGS = {
+    "-F": "force",
+    "--force": "force",
+    "-w": "wait",
+    "--wait": "wait",
+    "-d": "debug",
+    "--debug": "debug",
+    "-R": "regression",
+    "--regression-tests": "regression",
+    "-h": "help",
+    "--help": "help",
+    "--version": "version",
+}
 
 
 def parse_line(args: list[str]) -> CommandLine:

@@ -17,7 +17,6 @@ from .levels import Command, Level
 from .session import Session
 from .structure import did_you_mean
 
-# ---- help ------------------------------------------------------------------------------------------------------------
 # Help texts, made of the tables of the levels; an example stands at every command.
 
 
@@ -71,7 +70,6 @@ def _everywhere() -> list[str]:
     return ["Everywhere:", *(f"  {keys:<{width}}  {text}" for keys, text in _KEYS)]
 
 
-# ---- words that this shell lacks -------------------------------------------------------------------------------------
 # Words of crmsh and pcs that this shell does not have, with who does it here. Nothing is done, and the exit code says so.
 
 
@@ -101,10 +99,11 @@ _OF_LEVEL = {
 
 def remedy(place: str) -> str | None:
     """What to use instead of a command of crmsh that this shell lacks, or None. `place`: LEVEL.WORD, or the word alone at the top."""
-    return _TOLD.get(place.replace("_", "-")) or _TOLD.get(place) or _OF_LEVEL.get(place.partition(".")[0] if "." in place else "")
-
-
-# ---- going through the levels ----------------------------------------------------------------------------------------
+    return (
+        _TOLD.get(place.replace("_", "-"))
+        or _TOLD.get(place)
+        or _OF_LEVEL.get(place.partition(".")[0] if "." in place else "")
+    )
 
 
 BUILTIN = ("help", "?", "ls", "up", "back", "..", "cd", "quit", "bye", "exit", "end")
@@ -123,8 +122,6 @@ class Navigator:
     @property
     def level(self) -> Level:
         return levels.level(self.path[-1] if self.path else levels.ROOT)
-
-    # ---- lines ------------------------------------------------------------------------------------------------------
 
     def run_line(self, text: str) -> int:
         """One line of input; errors are said, the exit code is 0 or 1 (or what `quit` gives)."""
@@ -198,7 +195,9 @@ class Navigator:
 
     def _enter(self, word: str) -> bool:
         name = levels.ALIASES.get(word, word)
-        if name not in self._sublevels() and not (self.path and name in levels.top_levels() and name in self.level.sublevels):
+        if name not in self._sublevels() and not (
+            self.path and name in levels.top_levels() and name in self.level.sublevels
+        ):
             return False
         if not levels.is_level(name):
             return False
@@ -227,8 +226,6 @@ class Navigator:
         if word in command.older and word.replace("_", "-") != command.name.replace("_", "-"):
             self.session.note(f"{word} is an old word for {command.name}")
         return command.run(self.session, words)
-
-    # ---- levels -----------------------------------------------------------------------------------------------------
 
     def _return_to(self, path: list[str]) -> int:
         """Leave levels until the shell is in `path`; 1 when one of them could not be left cleanly."""
@@ -302,7 +299,9 @@ class Navigator:
                 self.session.say(command_help(level, command))
                 return 0
             if not levels.is_level(word):
-                raise LanguageError(f"there is no help for {word}{did_you_mean(word, [*level.names(), *levels.top_levels()])}")
+                raise LanguageError(
+                    f"there is no help for {word}{did_you_mean(word, [*level.names(), *levels.top_levels()])}"
+                )
             level = levels.level(word)
             if number == len(words) - 1:
                 self.session.say(level_help(level))

@@ -24,14 +24,18 @@ def obscured(element: Element) -> list[Element]:
 def reveal(configuration: Element, original: Cib) -> None:
     """Give them the values that they have in `original`."""
     for pair in obscured(configuration):
-        known = next((each.get("value") for each in _same(pair, original) if each.get("name") == pair.get("name")), None)
+        known = next(
+            (each.get("value") for each in _same(pair, original) if each.get("name") == pair.get("name")), None
+        )
         if known is not None:
             pair.set("value", known)
     for element in _with_masked_urls(configuration):
         if element.tag == "recipient":
             _reveal_recipients(element, original)
             continue
-        values = (pair.get("value") or "" for pair in _same(element, original) if pair.get("name") == element.get("name"))
+        values = (
+            pair.get("value") or "" for pair in _same(element, original) if pair.get("name") == element.get("name")
+        )
         if known := next((value for value in values if mask_urls(value) == element.get("value")), None):
             element.set("value", known)
 
@@ -57,7 +61,9 @@ def _reveal_recipients(recipient: Element, original: Cib) -> None:
     if alert is None or former is None:
         return
     given = [element for element in alert.iterfind("recipient") if mask_urls(element.get("value") or "") == shown]
-    stored = [value for element in former.iterfind("recipient") if mask_urls(value := element.get("value") or "") == shown]
+    stored = [
+        value for element in former.iterfind("recipient") if mask_urls(value := element.get("value") or "") == shown
+    ]
     if len(given) == len(stored):
         for element, value in zip(given, stored, strict=True):
             if element.get("value") == shown:

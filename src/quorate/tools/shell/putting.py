@@ -35,9 +35,6 @@ _APART = ("acl_target", "user", "acl_group")  # their names are those of people
 _RESOURCES = (*RESOURCE_TAGS, "template")
 
 
-# ---- what is there -----------------------------------------------------------------------------------------------------
-
-
 def named(cib: Cib, name: str) -> list[Object]:
     """The objects of that id in the order of the document, without nodes."""
     if name == TOPOLOGY_ID:  # not the id of its element
@@ -60,7 +57,9 @@ def _object_at(cib: Cib, element: Element) -> Object | None:
         top, holder = holder, holder.getparent()
     if holder is None:
         return None
-    stands = element.tag in _RESOURCES if holder.tag == "resources" else top is element and found.kind.section == holder.tag
+    stands = (
+        element.tag in _RESOURCES if holder.tag == "resources" else top is element and found.kind.section == holder.tag
+    )
     return found if stands else None
 
 
@@ -100,17 +99,20 @@ def other_name(old: Object, element: Element) -> list[str]:
     return [f"there is no node {given}: {element.get('id')} is {old.id}, which was changed"]
 
 
-# ---- putting in --------------------------------------------------------------------------------------------------------
-
-
 def insert(cib: Cib, kind: ObjectKind, element: Element) -> tuple[Object, list[str]]:
     """A new object, or one that adds to what is there (nodes, properties, defaults). LanguageError changes nothing."""
     name = name_for(kind, element)
     old = existing(cib, kind, element)
     if old is not None:
         if kind.keyword not in MERGED or old.kind != kind:
-            change = f"add to it with `modgroup {name} add MEMBER`" if old.keyword == "group" else f"change it with `edit {name}`"
-            raise LanguageError(f"there is a {old.keyword} with the id {name} already", remedy=f"choose another id, or {change}")
+            change = (
+                f"add to it with `modgroup {name} add MEMBER`"
+                if old.keyword == "group"
+                else f"change it with `edit {name}`"
+            )
+            raise LanguageError(
+                f"there is a {old.keyword} with the id {name} already", remedy=f"choose another id, or {change}"
+            )
         merge(cib, old.element, element)
         return old, other_name(old, element)
     check_id(kind, name)
@@ -138,8 +140,9 @@ def _place(cib: Cib, kind: ObjectKind, element: Element) -> None:
 def replace(cib: Cib, old: Object, element: Element, kind: ObjectKind) -> Object:
     """The object as a new line has it; members that it no longer names stand alone, new ones join."""
     if kind != old.kind:
-        raise LanguageError(f"{old.id} is a {old.keyword} and cannot become a {kind.keyword}",
-                            remedy=f"delete {old.id} first")  # fmt: skip
+        raise LanguageError(
+            f"{old.id} is a {old.keyword} and cannot become a {kind.keyword}", remedy=f"delete {old.id} first"
+        )
     resources = cib.configuration.find("resources")
     before = members(old.element) if old.element.tag in CONTAINERS else []
     _take_members(cib, element, old.id, renames=False)
@@ -197,9 +200,6 @@ def _merge_pairs(old: Element, new: Element) -> None:
                 continue
             known[name] = child
         old.append(child)
-
-
-# ---- members -----------------------------------------------------------------------------------------------------------
 
 
 def _take_members(cib: Cib, element: Element, name: str, *, renames: bool) -> list[str]:

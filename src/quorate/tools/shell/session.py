@@ -60,8 +60,6 @@ class Session:
         self._backend: Backend | None = None
         self._staged: StagedCib | None = None
 
-    # ---- where it works -----------------------------------------------------------------------------------------
-
     @property
     def backend(self) -> Backend:
         if self._backend is None:
@@ -121,8 +119,6 @@ class Session:
     def close(self) -> None:
         self.reopen()
 
-    # ---- what it says -------------------------------------------------------------------------------------------
-
     def say(self, text: str = "") -> None:
         """One line (or several) of standard output: the command's result."""
         self.call.print(text)
@@ -160,8 +156,6 @@ class Session:
         self.call.error(f"ERROR: {place}{text}")
         return 1
 
-    # ---- what it asks -------------------------------------------------------------------------------------------
-
     def confirm(self, question: str, *, default: bool = False) -> bool:
         """Yes with `-F`; asked at a terminal; else `default`."""
         if self.options.force:
@@ -174,13 +168,13 @@ class Session:
                 return default
             if answer in ("y", "yes", "n", "no"):
                 return answer.startswith("y")
-            self.warn(f"{answer!r} is neither yes nor no")  # a command, perhaps: staged changes are not thrown away for it
+            self.warn(
+                f"{answer!r} is neither yes nor no"
+            )  # a command, perhaps: staged changes are not thrown away for it
 
     def usage(self, text: str) -> CommandFailed:
         """The failure to raise when the words behind a command make no sense."""
         return CommandFailed(Exit.USAGE, f"usage: {text}")
-
-    # ---- Pacemaker's own commands -------------------------------------------------------------------------------
 
     def command(self, name: str, *args: str, stdin: bytes = b"") -> int:
         """Run one of the cluster commands (`crm_mon`, ...) with this session's streams; gives its exit code."""

@@ -98,9 +98,6 @@ def member_for(configuration: Element, container: Element, member: Object | None
     return member
 
 
-# ---- references -----------------------------------------------------------------------------------------------------
-
-
 def constraints(configuration: Element) -> Iterator[Element]:
     found = configuration.find("constraints")
     if found is not None:
@@ -174,10 +171,16 @@ def _is_pointless(constraint: Element) -> bool:
 def _simplify(constraint: Element) -> None:
     """Sets of which two resources are left are written without sets. In a colocation set the later one follows the
     earlier one, so that they change places."""
-    names = {"rsc_colocation": ("rsc", "with-rsc", "role"), "rsc_order": ("first", "then", "action")}.get(str(constraint.tag))
+    names = {"rsc_colocation": ("rsc", "with-rsc", "role"), "rsc_order": ("first", "then", "action")}.get(
+        str(constraint.tag)
+    )
     sets = constraint.findall("resource_set")
     references = list(constraint.iter("resource_ref"))
-    if names is None or len(references) != 2 or any(each.get(a) for each in sets for a in ("sequential", "require-all")):
+    if (
+        names is None
+        or len(references) != 2
+        or any(each.get(a) for each in sets for a in ("sequential", "require-all"))
+    ):
         return
     if len(sets) == 1 and constraint.tag == "rsc_colocation":
         references.reverse()
@@ -257,9 +260,6 @@ def _rename_moves(configuration: Element, old: str, new: str) -> None:
                 own = f"{own[: -len(old)]}{new}"
             if own and own not in taken:
                 each.set("id", own)
-
-
-# ---- taking out -----------------------------------------------------------------------------------------------------
 
 
 def delete(configuration: Element, names: Iterable[str]) -> list[str]:
@@ -372,9 +372,6 @@ def erase_nodes(configuration: Element) -> None:
         section(configuration, "nodes").remove(child)
 
 
-# ---- groups ---------------------------------------------------------------------------------------------------------
-
-
 def group_of(configuration: Element, name: str) -> Element:
     found = find(configuration, name)
     if found is None:
@@ -392,8 +389,12 @@ def group_add(configuration: Element, name: str, member: str, *, before: str | N
     beside = before or after
     if beside is not None and beside not in present:
         members_text = ", ".join(present)
-        raise LanguageError(f"{beside} is not in {name}, whose members are {members_text}{did_you_mean(beside, present)}")
-    resource = next((each for each in objects(configuration) if each.id == member and each.element.tag in RESOURCE_TAGS), None)
+        raise LanguageError(
+            f"{beside} is not in {name}, whose members are {members_text}{did_you_mean(beside, present)}"
+        )
+    resource = next(
+        (each for each in objects(configuration) if each.id == member and each.element.tag in RESOURCE_TAGS), None
+    )
     found = member_for(configuration, group, resource, member, name)
     element = detached(found.element)
     if before is not None:
@@ -412,7 +413,9 @@ def group_remove(configuration: Element, name: str, member: str) -> None:
     found = next((each for each in inside if each.get("id") == member), None)
     if found is None:
         names = [each.get("id") or "" for each in inside]
-        raise LanguageError(f"{member} is not in {name}, whose members are {', '.join(names)}{did_you_mean(member, names)}")
+        raise LanguageError(
+            f"{member} is not in {name}, whose members are {', '.join(names)}{did_you_mean(member, names)}"
+        )
     if len(inside) == 1:
         raise LanguageError(f"{member} is the only member of {name}", remedy=f"delete the group: `delete {name}`")
     section(configuration, "resources").append(detached(found))

@@ -29,8 +29,10 @@ def history_name(action: Action) -> str:
     """The name that the operation's key begins with: what the history knows the resource as."""
     task = action.operation
     if task in ("notify", "notified") and "CRM_meta_notify_type" in action.attributes:
-        task = (f"{action.attributes['CRM_meta_notify_type']}_notify_"
-                f"{action.attributes.get('CRM_meta_notify_operation', '')}")
+        task = (
+            f"{action.attributes['CRM_meta_notify_type']}_notify_"
+            f"{action.attributes.get('CRM_meta_notify_operation', '')}"
+        )
     elif task == "cancel":
         task = action.attributes.get("CRM_meta_operation", "monitor")
     suffix = f"_{task}_{action.attributes.get('CRM_meta_interval', '0')}"
@@ -51,8 +53,14 @@ def _digest(action: Action, interval: int) -> str:
 class Execution:
     """Carries out a transition in a CIB, without running anything. `root` is changed in place. `say` gets a line for each action."""
 
-    def __init__(self, root: etree._Element, ws: WorkingSet, say: Callable[[str], None],
-                 failures: tuple[FailedAction, ...] = (), now: int = 0) -> None:
+    def __init__(
+        self,
+        root: etree._Element,
+        ws: WorkingSet,
+        say: Callable[[str], None],
+        failures: tuple[FailedAction, ...] = (),
+        now: int = 0,
+    ) -> None:
         self.root, self.ws, self.say, self.failures, self.now = root, ws, say, failures, now
         status = root.find("status")
         if status is None:
@@ -60,7 +68,9 @@ class Execution:
         self.status = status
         self.known = {rsc.id for rsc in ws.all_resources} | {rsc.history_id for rsc in ws.all_resources}
         self.call_id = 0
-        self.events: list[tuple[str, dict[str, str], str]] = []  # what was done: tag and attributes in XML, line in text
+        self.events: list[
+            tuple[str, dict[str, str], str]
+        ] = []  # what was done: tag and attributes in XML, line in text
 
     def _tell(self, tag: str, text: str, **attributes: str | None) -> None:
         self.events.append((tag, {name: value for name, value in attributes.items() if value is not None}, text))
@@ -99,12 +109,15 @@ class Execution:
         if action.kind is ActionKind.CLUSTER:
             about = f" for {action.resource}" if action.resource else ""
             where = f" on {action.node}" if action.node else ""
-            self._tell("cluster_action", f"Cluster action:  {action.operation}{about}{where}", task=action.operation,
-                       id=action.resource, node=action.node)
+            self._tell(
+                "cluster_action",
+                f"Cluster action:  {action.operation}{about}{where}",
+                task=action.operation,
+                id=action.resource,
+                node=action.node,
+            )
             return True
         return self._resource(action)
-
-    # ---- resources ----------------------------------------------------------------------------------------------
 
     def _resource(self, action: Action) -> bool:
         assert action.resource is not None and action.node is not None
@@ -112,8 +125,14 @@ class Execution:
         interval = action.attributes.get("CRM_meta_interval", "0")
         shown = action.resource if action.resource in self.known else history_name(action)
         suffix = f"={interval}" if interval != "0" else ""
-        self._tell("rsc_action", f"Resource action: {shown:<15} {task}{suffix} on {action.node}", resource=shown, op=task,
-                   node=action.node, interval=interval if interval != "0" else None)
+        self._tell(
+            "rsc_action",
+            f"Resource action: {shown:<15} {task}{suffix} on {action.node}",
+            resource=shown,
+            op=task,
+            node=action.node,
+            interval=interval if interval != "0" else None,
+        )
         if task in ("notify", "meta-data", "delete"):
             return True
         rc = int(action.attributes.get("CRM_meta_op_target_rc", "0"))
@@ -121,7 +140,9 @@ class Execution:
         ok = True
         for failure in self.failures:
             if failure.node.lower() == action.node.lower() and failure.key in (
-                action.key, f"{action.resource}_{task}_{interval}", f"{shown}_{task}_{interval}",
+                action.key,
+                f"{action.resource}_{task}_{interval}",
+                f"{shown}_{task}_{interval}",
                 f"{strip_instance(shown)}_{task}_{interval}",
             ):
                 rc, ok = failure.rc, False
@@ -134,7 +155,9 @@ class Execution:
         for element in self.status.iterfind("node_state"):
             if element.get("uname") == name or node is not None and element.get("id") == node.id:
                 return element
-        element = etree.SubElement(self.status, "node_state", {"id": node.id if node is not None else name, "uname": name})
+        element = etree.SubElement(
+            self.status, "node_state", {"id": node.id if node is not None else name, "uname": name}
+        )
         if node is not None and node.is_remote_or_guest:
             element.set("remote_node", "true")
         else:
@@ -180,16 +203,33 @@ class Execution:
             identifiers.insert(0, f"{name}_last_failure_0")
         self.call_id = max([self.call_id, *(int(op.get("call-id", "0") or 0) for op in element)]) + 1
         for op in list(element):
-            pending = op.get("op-status") == "-1" and op.get("operation") == task and op.get("interval", "0") == str(interval)
+            pending = (
+                op.get("op-status") == "-1" and op.get("operation") == task and op.get("interval", "0") == str(interval)
+            )
             if op.get("id") in identifiers or pending:
                 element.remove(op)
         key = f"{self.call_id}:-1:{target}:{UUID}"
         for identifier in identifiers:
-            op = etree.SubElement(element, "lrm_rsc_op", {
-                "id": identifier, "operation_key": f"{name}_{task}_{interval}", "operation": task,
-                "crm-debug-origin": "crm_simulate", "crm_feature_set": FEATURE_SET, "transition-key": key,
-                "transition-magic": f"0:{rc};{key}", "exit-reason": reason, "call-id": str(self.call_id), "rc-code": str(rc),
-                "op-status": "0", "interval": str(interval), "last-rc-change": str(self.now), "exec-time": "0"})
+            op = etree.SubElement(
+                element,
+                "lrm_rsc_op",
+                {
+                    "id": identifier,
+                    "operation_key": f"{name}_{task}_{interval}",
+                    "operation": task,
+                    "crm-debug-origin": "crm_simulate",
+                    "crm_feature_set": FEATURE_SET,
+                    "transition-key": key,
+                    "transition-magic": f"0:{rc};{key}",
+                    "exit-reason": reason,
+                    "call-id": str(self.call_id),
+                    "rc-code": str(rc),
+                    "op-status": "0",
+                    "interval": str(interval),
+                    "last-rc-change": str(self.now),
+                    "exec-time": "0",
+                },
+            )
             if action.attributes:  # an injected result knows no parameters
                 op.set("op-digest", _digest(action, interval))
             for source in ("migrate_source", "migrate_target"):
@@ -214,10 +254,14 @@ class Execution:
                 pair = etree.SubElement(attributes, "nvpair", {"id": f"status-{state.get('id')}-{key}", "name": key})
             value = score_text(add_scores(parse_score(pair.get("value"), 0) or 0, 1)) if counts else str(self.now)
             pair.set("value", value)
-            self._tell("inject_attr", f"Injecting attribute {key}={value} into /node_state '{identifier}'", name=key, value=value,
-                       node_path="/node_state", cib_node=identifier)
-
-    # ---- fencing ------------------------------------------------------------------------------------------------
+            self._tell(
+                "inject_attr",
+                f"Injecting attribute {key}={value} into /node_state '{identifier}'",
+                name=key,
+                value=value,
+                node_path="/node_state",
+                cib_node=identifier,
+            )
 
     def _fence(self, action: Action) -> None:
         operation = action.attributes.get("CRM_meta_stonith_action", "reboot")

@@ -19,12 +19,17 @@ from quorate.tools.failure import CommandFailed, Exit
 from .execution import Execution, FailedAction
 
 _INJECTION = lazy_pattern(r"^(.+)_([a-z_-]+?)_(\d+)@([^=]+)=(\d{1,9})$")
-_NODE = {"node-up": ("Online", "Bringing node {} online"), "node-down": ("Offline", "Taking node {} offline"),
-         "node-fail": ("Failing", "Failing node {}")}
-_TICKET = {"ticket-grant": ("granted", "true", "Granting", "Granting ticket {}"),
-           "ticket-revoke": ("granted", "false", "Revoking", "Revoking ticket {}"),
-           "ticket-standby": ("standby", "true", "Standby", "Making ticket {} standby"),
-           "ticket-activate": ("standby", "false", "Activating", "Activating ticket {}")}
+_NODE = {
+    "node-up": ("Online", "Bringing node {} online"),
+    "node-down": ("Offline", "Taking node {} offline"),
+    "node-fail": ("Failing", "Failing node {}"),
+}
+_TICKET = {
+    "ticket-grant": ("granted", "true", "Granting", "Granting ticket {}"),
+    "ticket-revoke": ("granted", "false", "Revoking", "Revoking ticket {}"),
+    "ticket-standby": ("standby", "true", "Standby", "Making ticket {} standby"),
+    "ticket-activate": ("standby", "false", "Activating", "Activating ticket {}"),
+}
 ORDER = ("quorum", "watchdog", *_NODE, *_TICKET, "op-inject")
 
 
@@ -40,14 +45,18 @@ def parse_failure(text: str) -> FailedAction:
     """CommandFailed(USAGE) on what is not RESOURCE_TASK_INTERVALMS@NODE=RC."""
     match = _INJECTION.match(text)
     if match is None:
-        raise CommandFailed(Exit.USAGE, f"'{text}' is not RESOURCE_TASK_INTERVALMS@NODE=RC, as in web_monitor_10000@node1=7")
+        raise CommandFailed(
+            Exit.USAGE, f"'{text}' is not RESOURCE_TASK_INTERVALMS@NODE=RC, as in web_monitor_10000@node1=7"
+        )
     return FailedAction(f"{match[1]}_{match[2]}_{match[3]}", match[4], int(match[5]))
 
 
 def inject(items: Iterable[tuple[str, str]], root: etree._Element, now: int) -> list[Event]:
     """Apply every event among the options to `root`. Raises CommandFailed for what names nothing."""
     told: list[Event] = []
-    for key, value in sorted(((key, value) for key, value in items if key in ORDER), key=lambda item: ORDER.index(item[0])):
+    for key, value in sorted(
+        ((key, value) for key, value in items if key in ORDER), key=lambda item: ORDER.index(item[0])
+    ):
         if key == "quorum":
             root.set("have-quorum", value)
             told.append(Event("", {"quorum": value}, f"Setting quorum: {value}"))
@@ -89,9 +98,14 @@ def _node(root: etree._Element, key: str, name: str) -> None:
     if key == "node-up":
         _configure_node(root, state.get("id") or name, name)
     down = key == "node-down"
-    state.attrib.update({
-        "in_ccm": "true" if key == "node-up" else "false", "crmd": "offline" if down else "online",
-        "join": "down" if down else "member", "expected": "down" if down else "member"})
+    state.attrib.update(
+        {
+            "in_ccm": "true" if key == "node-up" else "false",
+            "crmd": "offline" if down else "online",
+            "join": "down" if down else "member",
+            "expected": "down" if down else "member",
+        }
+    )
     if key == "node-down":
         for tag in ("lrm", "transient_attributes"):
             for element in list(state.iterfind(tag)):
@@ -139,9 +153,17 @@ def _operation(root: etree._Element, text: str, now: int) -> list[Event]:
     if failure.node not in ws.node_by_name:
         raise CommandFailed(Exit.NOSUCH, f"--op-inject: there is no node '{failure.node}'")
     execution = Execution(root, ws, lambda _: None, (), now)
-    action = Action(id=0, kind=ActionKind.RESOURCE, operation=task, key=failure.key, node=failure.node,
-                    resource=resource, resource_class=rsc.agent_class, resource_provider=rsc.agent_provider,
-                    resource_type=rsc.agent_type)
+    action = Action(
+        id=0,
+        kind=ActionKind.RESOURCE,
+        operation=task,
+        key=failure.key,
+        node=failure.node,
+        resource=resource,
+        resource_class=rsc.agent_class,
+        resource_provider=rsc.agent_provider,
+        resource_type=rsc.agent_type,
+    )
     expected = 7 if task == "monitor" and not interval else 0
     execution.record(failure.node, action, failure.rc, expected, failure.rc == expected, "Simulated action result")
     spec = Event("inject_spec", {"spec": text}, f"Injecting {text} into the configuration")

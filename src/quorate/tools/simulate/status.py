@@ -71,8 +71,12 @@ def _notices(ws: WorkingSet) -> Iterator[str]:
 
 def _count(rsc: Resource) -> tuple[int, int, int]:
     if rsc.kind is ResourceVariant.BUNDLE and rsc.bundle is not None:
-        parts = [part for replica in rsc.bundle.replicas
-                 for part in (replica.ip, replica.child, replica.container, replica.remote) if part is not None]
+        parts = [
+            part
+            for replica in rsc.bundle.replicas
+            for part in (replica.ip, replica.child, replica.container, replica.remote)
+            if part is not None
+        ]
         found = [_count(part) for part in parts]
     elif rsc.children:
         found = [_count(child) for child in rsc.children]

@@ -85,7 +85,9 @@ def _first(rsc: Resource, node: Node | None, task: str) -> Action | None:
     if node is None:
         actions = find_actions(rsc, op_key(rsc.id, task))
     else:
-        actions = [a for a in reversed(rsc.action_by_key.get(op_key(rsc.id, task), ())) if a.node is None or a.node is node]
+        actions = [
+            a for a in reversed(rsc.action_by_key.get(op_key(rsc.id, task), ())) if a.node is None or a.node is node
+        ]
     return actions[0] if actions else None
 
 
@@ -94,7 +96,12 @@ def _runnable(action: Action | None) -> bool:
 
 
 def _item(
-    found: list[SummaryLine], verb: str, rsc: Resource, origin: Node | None, destination: Node | None, action: Action | None,
+    found: list[SummaryLine],
+    verb: str,
+    rsc: Resource,
+    origin: Node | None,
+    destination: Node | None,
+    action: Action | None,
     source: Action | None,
 ) -> None:
     if action is None:
@@ -158,10 +165,17 @@ def _primitive(rsc: Resource, found: list[SummaryLine]) -> None:
         elif rsc.reload:
             _item(found, "Reload", rsc, current, following, start or _first(rsc, None, "reload-agent"), None)
         elif start is None or start.flags & OPTIONAL:
-            if demote is not None and promote is not None and not demote.flags & OPTIONAL and not promote.flags & OPTIONAL:
+            if (
+                demote is not None
+                and promote is not None
+                and not demote.flags & OPTIONAL
+                and not promote.flags & OPTIONAL
+            ):
                 _item(found, "Re-promote", rsc, current, following, promote, demote)
         elif not start.flags & RUNNABLE:
-            _item(found, "Stop", rsc, current, None, stop, stop if stop is not None and stop.reason is not None else start)
+            _item(
+                found, "Stop", rsc, current, None, stop, stop if stop is not None and stop.reason is not None else start
+            )
         elif moving:
             _item(found, "Recover" if rsc.failed else "Move", rsc, current, following, stop, None)
         elif rsc.failed:
@@ -188,9 +202,6 @@ def _primitive(rsc: Resource, found: list[SummaryLine]) -> None:
         _item(found, "Promote", rsc, current, following, promote, None)
     elif rsc.next_role > Role.STOPPED:
         _item(found, "Start", rsc, current, following, start, None)
-
-
-# ---- for graphviz ----------------------------------------------------------------------------------------------------
 
 
 def _label(text: str) -> str:
@@ -229,8 +240,10 @@ def dot_of_all(ws: WorkingSet) -> str:
     for action in ws.actions:
         drawn = bool(action.flags & ADDED)
         style, color = ("bold", "green") if drawn else ("dashed", "red" if not action.optional else "blue")
-        rows.append(f'{name(action)} [ style={style} color="{color}" fontcolor="{"orange" if action.pseudo else "black"}"]')
+        rows.append(
+            f'{name(action)} [ style={style} color="{color}" fontcolor="{"orange" if action.pseudo else "black"}"]'
+        )
         for relation in action.before:
             both = drawn and relation.action.flags & ADDED and relation.flags
-            edges.append(f'{name(relation.action)} -> {name(action)} [ style = {"bold" if both else "dashed"}]')
+            edges.append(f"{name(relation.action)} -> {name(action)} [ style = {'bold' if both else 'dashed'}]")
     return "\n".join([*rows, *dict.fromkeys(edges), "}"]) + "\n"

@@ -23,12 +23,16 @@ class Timetable:
         durations = _durations(ws)
         over: dict[int, int] = {}
         waiting = list(graph.synapses)
-        while ready := [synapse for synapse in waiting if all(each in over for each in synapse.inputs)]:  # nobody passes a loop
+        while ready := [
+            synapse for synapse in waiting if all(each in over for each in synapse.inputs)
+        ]:  # nobody passes a loop
             for synapse in ready:
                 at = max((over[each] for each in synapse.inputs), default=0)
                 for action in synapse.actions:
                     over[action.id] = at + _duration(action, durations)
-                    if action.resource is not None and action.kind is ActionKind.RESOURCE:  # a group's own are points in the order
+                    if (
+                        action.resource is not None and action.kind is ActionKind.RESOURCE
+                    ):  # a group's own are points in the order
                         self._runs.append((action.resource, action.operation, at, over[action.id]))
             passed = {synapse.id for synapse in ready}
             waiting = [synapse for synapse in waiting if synapse.id not in passed]

@@ -43,8 +43,14 @@ def add_scores(root: Element, done: Schedule, scores: bool, utilization: bool) -
         elif line.resource is None:
             _amounts(etree.SubElement(holder, "capacity", {"node": line.node, "comment": line.comment}), line)
         else:
-            _amounts(etree.SubElement(holder, "utilization", {
-                "resource": line.resource, "node": line.node, "function": "pcmk__assign_resource"}), line)
+            _amounts(
+                etree.SubElement(
+                    holder,
+                    "utilization",
+                    {"resource": line.resource, "node": line.node, "function": "pcmk__assign_resource"},
+                ),
+                line,
+            )
 
 
 def in_sequence(done: Schedule) -> Iterator[str | Room]:
@@ -68,8 +74,11 @@ def _amounts(element: Element, room: Room) -> None:
 def _score(holder: Element, line: str) -> None:
     match = _SCORE.match(line)
     if match is not None:
-        etree.SubElement(holder, "node_weight", {
-            "function": match["function"] or "", "node": match["node"], "score": match["score"], "id": match["id"]})
+        etree.SubElement(
+            holder,
+            "node_weight",
+            {"function": match["function"] or "", "node": match["node"], "score": match["score"], "id": match["id"]},
+        )
         return
     match = _PROMOTION.match(line)
     if match is not None:
@@ -86,7 +95,9 @@ def add_actions(root: Element, ws: WorkingSet) -> None:
         if "reason" in told:
             element.set("reason", told["reason"])
     for change in simulate_summary.resource_changes(ws):
-        element = etree.SubElement(holder, "rsc_action", {"action": change.verb.strip().lower(), "resource": change.resource})
+        element = etree.SubElement(
+            holder, "rsc_action", {"action": change.verb.strip().lower(), "resource": change.resource}
+        )
         for name, value in places(change.verb.strip().lower(), change.details.strip()):
             element.set(name, value)
         reason = change.reason.strip()

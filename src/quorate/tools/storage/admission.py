@@ -52,7 +52,13 @@ def let_in(call: Invocation, state: SetState, chosen: Sequence[str], *, dry_run:
             )
         network, before = _network(chosen[0]), {share.clients for share in shares}
         former = before.pop() if len(before) == 1 else ""
-        return _change(call, _all([share.export for share in shares], "clientspec", network), _back(name, former), dry_run=dry_run, yes=yes)
+        return _change(
+            call,
+            _all([share.export for share in shares], "clientspec", network),
+            _back(name, former),
+            dry_run=dry_run,
+            yes=yes,
+        )
     _check_fronts(state)
     wrong = next((each for each in chosen if _INITIATOR.fullmatch(each.lower()) is None), None)
     if wrong is not None:
@@ -111,8 +117,10 @@ def ask_for_password(call: Invocation, state: SetState, user: str, *, dry_run: b
         for front in fronts:
             _keep(call, Secret(resource=front, parameter="password", value=value, changed_at=0))
 
-    after = [f"Now {'give each client the password' if user else 'take the password from each client'}, and let it log in anew by one "
-             "controller after the other. Until then, it cannot connect again if it loses a connection."]  # fmt: skip
+    after = [
+        f"Now {'give each client the password' if user else 'take the password from each client'}, and let it log in anew by one "
+        "controller after the other. Until then, it cannot connect again if it loses a connection."
+    ]
     return _change(call, change, after, dry_run=dry_run, yes=yes, first=keep if user else None)
 
 
@@ -132,7 +140,9 @@ def _typed(call: Invocation) -> str:
 def _keep(call: Invocation, secret: Secret) -> None:
     outcome = keep_secret(call.environ, secret)
     failed = {node: answer.problem for node, answer in outcome.answers.items() if answer.problem}
-    if dropped := [f"{node}: {answer.problem}" for node, answer in outcome.answers.items() if answer.reason == SUPERSEDED]:
+    if dropped := [
+        f"{node}: {answer.problem}" for node, answer in outcome.answers.items() if answer.reason == SUPERSEDED
+    ]:
         raise CommandFailed(Exit.ERROR, f"the password could not be stored: {'; '.join(dropped)}")
     if outcome.problem or len(failed) == len(outcome.answers):
         raise CommandFailed(
@@ -156,9 +166,14 @@ def copy_password(call: Invocation, staged: StagedCib, front: str, new: str) -> 
 
 
 def _change(
-    call: Invocation, change: Callable[[StagedCib], None], after: Sequence[str], *, dry_run: bool, yes: bool,
+    call: Invocation,
+    change: Callable[[StagedCib], None],
+    after: Sequence[str],
+    *,
+    dry_run: bool,
+    yes: bool,
     first: Callable[[], None] | None = None,
-) -> int:  # fmt: skip
+) -> int:
     """Stage a change, show it, ask, and commit it. `first`: what must be there before the configuration says so."""
     session = Session(call)
     try:

@@ -27,7 +27,6 @@ from .ending import bound_to, end
 from .wanted import refused, volumes_of
 from .works import Devices, carry_out, served_here, state_of
 
-# ---- all commands ----------------------------------------------------------------------------------------------------
 # What the commands of `quorate storage` have in common: how they are called, and how they end.
 
 
@@ -52,9 +51,6 @@ def told(command: Callable[_P, int]) -> Callable[_P, int]:
 
 def from_here() -> Invocation:
     return from_process("quorate", sys.argv[1:])
-
-
-# ---- commands that change a set --------------------------------------------------------------------------------------
 
 
 _DRY_RUN = click.option("--dry-run", is_flag=True, help="Only show what would be done.")
@@ -118,7 +114,13 @@ def grow(name: str, new: tuple[str, ...], dry_run: bool, yes: bool) -> int:
     If the command was cut off, or SET has moved, type it again without DISK on the controller that serves SET. It does what is left."""
     call = from_here()
     works, after = disks.grown(_served(call, name), new, Devices(), call.environ)
-    return carry_out(works, after, dry_run=dry_run, yes=yes, again=f"on the controller that serves {name}: quorate storage grow {name}")
+    return carry_out(
+        works,
+        after,
+        dry_run=dry_run,
+        yes=yes,
+        again=f"on the controller that serves {name}: quorate storage grow {name}",
+    )
 
 
 @click.command(context_settings=HELP)
@@ -195,16 +197,25 @@ def remove_volume(name: str, volume: str, dry_run: bool, yes: bool) -> int:
         return end(call, names, after, dry_run=dry_run, yes=yes, also=also)
     found = next((each for each in state.each.volumes if each.name == volume), None)
     if found is None:
-        raise refused(f"{state.each.name} exports no volume {volume}; it has {', '.join(state.each.exported) or 'none'}")
+        raise refused(
+            f"{state.each.name} exports no volume {volume}; it has {', '.join(state.each.exported) or 'none'}"
+        )
     if len(state.each.volumes) == 1:
-        raise refused(f"{volume} is the last volume of {state.each.name}: remove the set, quorate storage delete {state.each.name}")
+        raise refused(
+            f"{volume} is the last volume of {state.each.name}: remove the set, quorate storage delete {state.each.name}"
+        )
     return end(call, [found.clone or found.front], after, dry_run=dry_run, yes=yes)
 
 
 @click.command(context_settings=HELP)
 @click.argument("name", metavar="SET")
 @click.argument("chosen", metavar="[CLIENT...]", nargs=-1)
-@click.option("--all", "everybody", is_flag=True, help="For iscsi: every machine that reaches the controllers may use the volumes.")
+@click.option(
+    "--all",
+    "everybody",
+    is_flag=True,
+    help="For iscsi: every machine that reaches the controllers may use the volumes.",
+)
 @_DRY_RUN
 @_YES
 @told
@@ -278,4 +289,15 @@ def delete(name: str, dry_run: bool, yes: bool) -> int:
     return end(call, bound_to(root, state.each.resource), after, dry_run=dry_run, yes=yes)
 
 
-COMMANDS: tuple[click.Command, ...] = (replace, spare, grow, extend, add_volume, remove_volume, clients, password, rename, delete)
+COMMANDS: tuple[click.Command, ...] = (
+    replace,
+    spare,
+    grow,
+    extend,
+    add_volume,
+    remove_volume,
+    clients,
+    password,
+    rename,
+    delete,
+)

@@ -26,7 +26,6 @@ else:
     _Choice = click.Choice  # click 8.1 knows no kinds of choices
 
 
-# ---- status ----------------------------------------------------------------------------------------------------------
 # The storage sets in plain words, and as values for programs.
 
 
@@ -92,23 +91,31 @@ def status_values(found: Sequence[SetState]) -> dict[str, object]:
     return {
         "sets": [
             {
-                "set": state.each.name, "resource": state.each.resource, "state": state.whereabouts.value, "node": state.node or None,
-                "home": state.each.home or None, "said": state.sentence, "disks": list(state.each.disks),
-                "journal": state.each.journal or None, "cache": state.cache.value, "worry": state.worry or None,
+                "set": state.each.name,
+                "resource": state.each.resource,
+                "state": state.whereabouts.value,
+                "node": state.node or None,
+                "home": state.each.home or None,
+                "said": state.sentence,
+                "disks": list(state.each.disks),
+                "journal": state.each.journal or None,
+                "cache": state.cache.value,
+                "worry": state.worry or None,
                 "ports": {port: dict(links) for port, links in state.ports.items()},
                 "unsure": sorted(state.unsure),
                 "volumes": {name: [_values(path) for path in paths] for name, paths in state.paths.items()},
                 "files": {
-                    each.name: {"directory": each.directory, "clients": each.clients, "missing": list(state.unserved[each.name])}
+                    each.name: {
+                        "directory": each.directory,
+                        "clients": each.clients,
+                        "missing": list(state.unserved[each.name]),
+                    }
                     for each in state.each.shares
                 },
             }
             for state in found
         ]
-    }  # fmt: skip
-
-
-# ---- commands --------------------------------------------------------------------------------------------------------
+    }
 
 
 class _Exports(_Choice):
@@ -130,37 +137,64 @@ for each in changing.COMMANDS:
 @storage.command(context_settings=HELP)
 @click.argument("name", metavar="SET")
 @click.option(
-    "--disks", multiple=True, required=True, metavar="DISK,DISK...",
+    "--disks",
+    multiple=True,
+    required=True,
+    metavar="DISK,DISK...",
     help="The disks of the set. Use names that are the same on both controllers.",
 )
 @click.option(
-    "--volume", "volumes", multiple=True, required=True, metavar="NAME[:SIZE]",
+    "--volume",
+    "volumes",
+    multiple=True,
+    required=True,
+    metavar="NAME[:SIZE]",
     help="A volume on the set. Use the option once for each volume.",
 )
 @click.option("--home", metavar="CONTROLLER", help="The controller where the set normally runs.")
 @click.option("--export", type=_Exports(["iscsi", "nfs"]), required=True, help="How clients use the volumes.")
 @click.option(
-    "--port", "ports", multiple=True, metavar="INTERFACE",
+    "--port",
+    "ports",
+    multiple=True,
+    metavar="INTERFACE",
     help="The set moves if this network port fails. You can use the option several times.",
 )
 @click.option("--journal", metavar="DEVICE", help="The device for the write cache, which DRBD mirrors.")
 @click.option(
-    "--portal", "portals", multiple=True, metavar="CONTROLLER:ADDRESS,...",
+    "--portal",
+    "portals",
+    multiple=True,
+    metavar="CONTROLLER:ADDRESS,...",
     help="For iscsi: the addresses at which clients reach each controller.",
 )
 @click.option("--address", metavar="ADDRESS/PREFIX", help="For nfs: the address that moves with the set.")
 @click.option(
-    "--clients", metavar="NETWORK",
+    "--clients",
+    metavar="NETWORK",
     help="For nfs: the network whose machines may mount the volumes.  [default: the network of the address]",
 )
-@click.option("--file-system", default="ext4", show_default=True, metavar="TYPE", help="For nfs: the file system of the volumes.")
+@click.option(
+    "--file-system", default="ext4", show_default=True, metavar="TYPE", help="For nfs: the file system of the volumes."
+)
 @click.option("--dry-run", is_flag=True, help="Only show what would change.")
 @click.option("-y", "--yes", is_flag=True, help="Do not ask.")
 @told
 def create(
-    name: str, disks: tuple[str, ...], volumes: tuple[str, ...], home: str | None, export: str, ports: tuple[str, ...],
-    journal: str | None, portals: tuple[str, ...], address: str | None, clients: str | None, file_system: str, dry_run: bool, yes: bool,
-) -> int:  # fmt: skip
+    name: str,
+    disks: tuple[str, ...],
+    volumes: tuple[str, ...],
+    home: str | None,
+    export: str,
+    ports: tuple[str, ...],
+    journal: str | None,
+    portals: tuple[str, ...],
+    address: str | None,
+    clients: str | None,
+    file_system: str,
+    dry_run: bool,
+    yes: bool,
+) -> int:
     """Add the storage set SET, with its volumes and exports, to the configuration.
 
     The command shows what would change and what the cluster would do. Then it asks you. It writes nothing on the disks."""
@@ -207,7 +241,12 @@ def status(as_json: bool) -> int:
 
 @storage.command("give-back", context_settings=HELP)
 @click.argument("name", metavar="SET", required=False)
-@click.option("--all", "everything", is_flag=True, help="Give back all sets that do not run on their home controller, one after the other.")
+@click.option(
+    "--all",
+    "everything",
+    is_flag=True,
+    help="Give back all sets that do not run on their home controller, one after the other.",
+)
 @click.option("--dry-run", is_flag=True, help="Only check, and show what would change.")
 @told
 def give_back(name: str | None, everything: bool, dry_run: bool) -> int:

@@ -23,7 +23,6 @@ from . import layout
 from .wanted import SERIAL_BYTES, Export, Wanted, refused
 from .works import Devices
 
-# ---- checks ----------------------------------------------------------------------------------------------------------
 # What is against a new storage set: the first trouble, as one sentence.
 # Whether its disks can be used (kind, size, reservations, what lies on them) is the agent's to say: `ask_agent`.
 
@@ -39,18 +38,24 @@ def check(wanted: Wanted, storage: Storage, nodes: Sequence[str], devices: Devic
     """Check a new set against the cluster and this controller. `nodes`: of the cluster. `devices`: of this controller; None: the
     configuration is one of other machines. Raises CommandFailed."""
     if len(nodes) != 2:
-        raise refused(f"storage sets need a cluster of two controllers, and this one has {len(nodes)} nodes", Exit.CONFIG)
+        raise refused(
+            f"storage sets need a cluster of two controllers, and this one has {len(nodes)} nodes", Exit.CONFIG
+        )
     if wanted.home not in nodes:
         raise refused(f"there is no controller {wanted.home}; there are {' and '.join(nodes)}", Exit.NOSUCH)
     if wanted.portals and set(wanted.portals) != set(nodes):
-        raise refused(f"clients need a path to both controllers: give --portal once for {nodes[0]} and once for {nodes[1]}")
+        raise refused(
+            f"clients need a path to both controllers: give --portal once for {nodes[0]} and once for {nodes[1]}"
+        )
     if storage.named(wanted.name) is not None:
         raise refused(f"there is a set {wanted.name} already; `quorate storage status` shows it", Exit.EXISTS)
     if wanted.journal in wanted.disks:
         raise refused(f"{wanted.journal} cannot be a disk of the set and its write cache")
     if wanted.journal and len(wanted.disks) < JOURNALED_DISKS_MIN:
         raise refused(f"a write cache needs a RAID 5, which has {JOURNALED_DISKS_MIN} disks at least")
-    check_names(storage, wanted.name, [volume.name for volume in wanted.volumes], is_iscsi=wanted.export is Export.ISCSI)
+    check_names(
+        storage, wanted.name, [volume.name for volume in wanted.volumes], is_iscsi=wanted.export is Export.ISCSI
+    )
     _check_others(wanted, storage, devices)
     if devices is not None:
         _check_disks(wanted, devices)
@@ -64,14 +69,21 @@ def check_names(storage: Storage, name: str, volumes: Sequence[str], *, is_iscsi
     for volume in volumes:
         target, place = f"{name}-{volume}", layout.directory(name, volume)
         beside = [*volumes, *(each.name for other in storage.sets if other.name == name for each in other.volumes)]
-        if is_iscsi and (twin := next((each for each in beside if each != volume and strict_name(each) == strict_name(volume)), None)):
-            raise refused(f"{volume} and {twin} would have the same iSCSI name; choose another name than {volume}", Exit.EXISTS)
+        if is_iscsi and (
+            twin := next((each for each in beside if each != volume and strict_name(each) == strict_name(volume)), None)
+        ):
+            raise refused(
+                f"{volume} and {twin} would have the same iSCSI name; choose another name than {volume}", Exit.EXISTS
+            )
         for other in storage.sets:
             known = next((each.name for each in other.volumes if each.known_as == target), None)
             known = known or next((each.name for each in other.shares if each.directory == place), None)
             if known is not None:
                 told = f"{target}, because {other.name} was once called {name}"
-                raise refused(f"clients know the volume {known} of {other.name} as {told}; choose another name than {volume}", Exit.EXISTS)
+                raise refused(
+                    f"clients know the volume {known} of {other.name} as {told}; choose another name than {volume}",
+                    Exit.EXISTS,
+                )
 
 
 def _check_others(wanted: Wanted, storage: Storage, devices: Devices | None) -> None:
@@ -89,7 +101,10 @@ def _check_disks(wanted: Wanted, devices: Devices) -> None:
     for disk in wanted.devices:
         name = devices.kernel_name(disk)
         if not name:
-            raise refused(f"there is no disk {disk} on this controller; both controllers must see every disk of a set", Exit.NOSUCH)
+            raise refused(
+                f"there is no disk {disk} on this controller; both controllers must see every disk of a set",
+                Exit.NOSUCH,
+            )
         if name in seen:
             raise refused(f"{seen[name]} and {disk} are the same disk, {name}")
         seen[name] = disk
@@ -101,7 +116,9 @@ def _check_disks(wanted: Wanted, devices: Devices) -> None:
 def _check_journal(wanted: Wanted, devices: Devices) -> None:
     size = devices.size(wanted.journal) if wanted.journal else None
     if size is not None and size < JOURNAL_BYTES_MIN:
-        raise refused(f"the write cache {wanted.journal} is too small: it has {_told(size)}, and needs {_told(JOURNAL_BYTES_MIN)} at least")
+        raise refused(
+            f"the write cache {wanted.journal} is too small: it has {_told(size)}, and needs {_told(JOURNAL_BYTES_MIN)} at least"
+        )
 
 
 def _check_ports(wanted: Wanted, devices: Devices) -> None:
@@ -132,9 +149,6 @@ def ask_agent(name: str, disks: Sequence[str], journal: str, environ: Mapping[st
         raise refused(reasons[-1] if reasons else f"makeRAID refuses the disks (exit code {done.code})", Exit.CONFIG)
 
 
-# ---- staging ---------------------------------------------------------------------------------------------------------
-
-
 def create(call: Invocation, wanted: Wanted, *, dry_run: bool, yes: bool, devices: Devices | None = None) -> int:
     """Add a set to the configuration. `devices`: of this controller, for a change of the running cluster. Raises CommandFailed, and nothing
     is changed then."""
@@ -142,7 +156,11 @@ def create(call: Invocation, wanted: Wanted, *, dry_run: bool, yes: bool, device
     try:
         staged = session.staged
         root = staged.original.root
-        nodes = [each.get("uname", "") for each in root.iterfind("configuration/nodes/node") if each.get("type", "member") == "member"]
+        nodes = [
+            each.get("uname", "")
+            for each in root.iterfind("configuration/nodes/node")
+            if each.get("type", "member") == "member"
+        ]
         storage = storage_of(root)
         check(wanted, storage, nodes, (devices or Devices()) if session.live else None)
         _stage(session, wanted, storage, nodes)
@@ -173,7 +191,11 @@ def _stage(session: Session, wanted: Wanted, storage: Storage, nodes: list[str])
 
 def free_fsid(configuration: etree._Element) -> int:
     """The first number for an NFS export that is free. 0 means the root of all exports."""
-    given = [written_parameters(each).get("fsid", "") for each in configuration.iter("primitive") if each.get("type") == "exportfs"]
+    given = [
+        written_parameters(each).get("fsid", "")
+        for each in configuration.iter("primitive")
+        if each.get("type") == "exportfs"
+    ]
     return max((int(each) for each in given if each.isdecimal()), default=0) + 1
 
 
@@ -198,11 +220,18 @@ def preparation(wanted: Wanted) -> list[str]:
         f"mdadm --create /dev/{name} --level={level} --raid-devices={len(wanted.disks)} --homehost=any --name={name} {guard} "
         + " ".join(wanted.disks),
         f"vgcreate --setautoactivation n {group} /dev/{name}",  # udev would activate it late, perhaps while the set is being stopped
-        *(f"lvcreate --name {each.name} {f'--size {each.size}' if each.size else '--extents 100%FREE'} {group}" for each in wanted.volumes),
+        *(
+            f"lvcreate --name {each.name} {f'--size {each.size}' if each.size else '--extents 100%FREE'} {group}"
+            for each in wanted.volumes
+        ),
     ]
     if wanted.export is Export.NFS:
         lines += [line for each in wanted.volumes for line in file_system(name, each.name, wanted.file_system)]
-    lines += [f"vgchange --activate n {group}", f"mdadm --stop /dev/{name}", *([f"drbdadm secondary {mirror}"] if mirror else [])]
+    lines += [
+        f"vgchange --activate n {group}",
+        f"mdadm --stop /dev/{name}",
+        *([f"drbdadm secondary {mirror}"] if mirror else []),
+    ]
     head = f"If the disks do not hold {name} yet, type this on {wanted.home} before you go on. It erases the disks:"
     return [head, *(f"  {line}" for line in lines), ""]
 

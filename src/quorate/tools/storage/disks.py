@@ -17,7 +17,9 @@ from .works import Devices, Work
 _GROWING = ("raid4", "raid5", "raid6")
 
 
-def replaced(state: SetState, old: str, new: str, devices: Devices, environ: Mapping[str, str]) -> tuple[list[Work], list[str]]:
+def replaced(
+    state: SetState, old: str, new: str, devices: Devices, environ: Mapping[str, str]
+) -> tuple[list[Work], list[str]]:
     """The steps that replace a disk, and what to say after them. Raises CommandFailed."""
     array, path = state.each.name, f"/dev/{state.each.name}"
     if old not in state.each.disks:
@@ -31,7 +33,9 @@ def replaced(state: SetState, old: str, new: str, devices: Devices, environ: Map
         then = [f"The data is copied to {new}. Until that is done, {old} stays in use: leave it in its place.", _SEE]
         return [*add, Work(("mdadm", path, "--replace", old, "--with", new))], then
     if not devices.missing(array):
-        raise refused(f"{array} is whole without {old}, so there is nothing to replace; add a spare: quorate storage spare {array} {new}")
+        raise refused(
+            f"{array} is whole without {old}, so there is nothing to replace; add a spare: quorate storage spare {array} {new}"
+        )
     gone = [Work(("mdadm", path, "--remove", old), may_stay=True)] if words and old != new else []
     return [*gone, *add], [f"{new} is being rebuilt. You can take {old} out.", _SEE]
 
@@ -52,7 +56,9 @@ def _adding(array: str, disk: str, devices: Devices) -> Iterator[Work]:
     yield Work(("mdadm", f"/dev/{array}", "--add", disk), ("mdadm", f"/dev/{array}", "--remove", disk))
 
 
-def grown(state: SetState, new: Sequence[str], devices: Devices, environ: Mapping[str, str]) -> tuple[list[Work], list[str]]:
+def grown(
+    state: SetState, new: Sequence[str], devices: Devices, environ: Mapping[str, str]
+) -> tuple[list[Work], list[str]]:
     """The steps that make an array larger, and what to say after them. md reshapes no array that has a partial parity log: this is switched
     off for the time. Without `new`: what is left of a command that was cut off."""
     array, path = state.each.name, f"/dev/{state.each.name}"
@@ -61,13 +67,18 @@ def grown(state: SetState, new: Sequence[str], devices: Devices, environ: Mappin
     if state.each.journal:
         raise refused(f"{array} has a write cache, and Linux cannot add disks to such an array", Exit.CONFIG)
     policy = devices.array(array, "consistency_policy")
-    wants_log = policy in ("ppl", "resync") and devices.array(array, "level") == "raid5"  # a bitmap would be in its place
+    wants_log = (
+        policy in ("ppl", "resync") and devices.array(array, "level") == "raid5"
+    )  # a bitmap would be in its place
     after = [f"{array} is larger. Give the new space to a volume: quorate storage extend {array} VOLUME +SIZE"]
     is_growing = devices.array(array, "reshape_position").isdecimal()
     if is_growing and new:
         raise refused(f"{array} is still growing; let that end first: quorate storage grow {array}", Exit.UNSAFE)
     if not is_growing and (devices.missing(array) or devices.array(array, "sync_action") not in ("idle", "check")):
-        raise refused(f"{array} lacks a disk, or md repairs it: wait until `cat /proc/mdstat` shows it whole and idle", Exit.UNSAFE)
+        raise refused(
+            f"{array} lacks a disk, or md repairs it: wait until `cat /proc/mdstat` shows it whole and idle",
+            Exit.UNSAFE,
+        )
     if not new:
         return list(_ending(path, adds_log=wants_log and policy != "ppl")), [f"{array} has the space of all its disks."]
     _check_new(state, new, devices, environ)
@@ -101,8 +112,14 @@ def _check_new(state: SetState, new: Sequence[str], devices: Devices, environ: M
     for disk in new:
         name = devices.kernel_name(device_of(disk))
         if not name:
-            raise refused(f"there is no disk {disk} on this controller; both controllers must see every disk of a set", Exit.NOSUCH)
+            raise refused(
+                f"there is no disk {disk} on this controller; both controllers must see every disk of a set",
+                Exit.NOSUCH,
+            )
         if new.count(disk) > 1 or _is_in(state.each.name, disk, devices):
-            raise refused(f"{disk} is in {state.each.name} already" if new.count(disk) == 1 else f"{disk} is given twice", Exit.EXISTS)
+            raise refused(
+                f"{disk} is in {state.each.name} already" if new.count(disk) == 1 else f"{disk} is given twice",
+                Exit.EXISTS,
+            )
     present = [disk for disk in state.each.disks if _is_in(state.each.name, disk, devices)]
     ask_agent(state.each.name, [*present, *new], state.each.journal, environ)

@@ -29,7 +29,9 @@ def bound_to(root: Element, resource: str) -> list[str]:
     """What runs only where this resource does, and what is bound to that, the last one first: files, addresses, exports."""
     found = [resource]
     together = [
-        each for each in root.iterfind("configuration/constraints/rsc_colocation") if score(each.get("score") or "") == INFINITY
+        each
+        for each in root.iterfind("configuration/constraints/rsc_colocation")
+        if score(each.get("score") or "") == INFINITY
     ]
     pairs = [(each.get("with-rsc") or "", each.get("rsc") or "") for each in together]
     for name in found:
@@ -44,8 +46,13 @@ def _primitives(root: Element, names: Sequence[str]) -> list[str]:
 
 
 def end(
-    call: Invocation, names: Sequence[str], after: Sequence[str], *, dry_run: bool, yes: bool,
-    also: Callable[[StagedCib], None] | None = None
+    call: Invocation,
+    names: Sequence[str],
+    after: Sequence[str],
+    *,
+    dry_run: bool,
+    yes: bool,
+    also: Callable[[StagedCib], None] | None = None,
 ) -> int:
     """Stop resources and take them out of the configuration. `names`: resources, of which the last ones are stopped last. `after`: what
     people should know then. `also`: what else changes."""
@@ -76,7 +83,9 @@ def end(
 
 
 @contextmanager
-def stopped(session: Session, names: Sequence[str], wall: Callable[[], int]) -> Iterator[list[parameters.ParameterChange]]:
+def stopped(
+    session: Session, names: Sequence[str], wall: Callable[[], int]
+) -> Iterator[list[parameters.ParameterChange]]:
     """Stop resources while their constraints are there: without them all would stop at once, and an array in use cannot. What does not get
     to its end lets them go on as before. Gives what was changed for that. Raises CommandFailed."""
     backend = session.backend
@@ -87,7 +96,8 @@ def stopped(session: Session, names: Sequence[str], wall: Callable[[], int]) -> 
         click.echo("Waiting until it is stopped")
         if not resources.wait_for(backend, lambda ws, _: _are_stopped(ws, names), WAIT_MS, wall):
             raise CommandFailed(
-                Exit.ERROR, f"{names[-1]} does not stop, and stays in the configuration; see why: quorate explain {names[-1]}"
+                Exit.ERROR,
+                f"{names[-1]} does not stop, and stays in the configuration; see why: quorate explain {names[-1]}",
             )
         yield before
     except (CommandFailed, KeyboardInterrupt) as failure:

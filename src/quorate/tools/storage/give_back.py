@@ -21,7 +21,6 @@ from ..monitor.status import fail_count
 from ..simulate import summary as simulate_summary
 from ..staging import echo
 
-# ---- readiness -------------------------------------------------------------------------------------------------------
 # May a set go home? Each trouble is one sentence with what to do. Also what it would do, and how long its clients would wait. Pure.
 
 
@@ -33,16 +32,26 @@ def troubles(ws: WorkingSet, state: SetState) -> list[str]:
     name, home = state.each.name, state.each.home
     match state.whereabouts:
         case Whereabouts.HOMELESS:
-            return [f"{name} has no home; give it one: crm configure location {name}-home {state.each.resource} 100: CONTROLLER"]
+            return [
+                f"{name} has no home; give it one: crm configure location {name}-home {state.each.resource} 100: CONTROLLER"
+            ]
         case Whereabouts.STOPPED | Whereabouts.UNKNOWN | Whereabouts.TWICE:
-            return [f"{name} cannot be given back: it {'is ' if state.whereabouts is Whereabouts.UNKNOWN else ''}{state.sentence}"]
+            return [
+                f"{name} cannot be given back: it {'is ' if state.whereabouts is Whereabouts.UNKNOWN else ''}{state.sentence}"
+            ]
         case _:
             pass
     node = ws.node_by_name.get(home)
     if node is None:
-        return [f"{name} belongs to {home}, and there is no such node; correct {state.each.resource}'s location constraint"]
+        return [
+            f"{name} belongs to {home}, and there is no such node; correct {state.each.resource}'s location constraint"
+        ]
     absent = list(_of_node(node))
-    return absent or [*_of_ports(state, node), *_of_disks(state), *_of_history(ws, state, node)] or list(_refused(ws, state))
+    return (
+        absent
+        or [*_of_ports(state, node), *_of_disks(state), *_of_history(ws, state, node)]
+        or list(_refused(ws, state))
+    )
 
 
 def _of_node(home: Node) -> Iterator[str]:
@@ -136,9 +145,6 @@ def expected_ms(ws: WorkingSet, state: SetState) -> int | None:
     return (start or stop or 0) + (stop or start or 0) + sum(fronts)
 
 
-# ---- the move --------------------------------------------------------------------------------------------------------
-
-
 WAIT_MS = 600_000
 LEFT_SECONDS = 900  # after them the constraint means nothing, also when this command was killed
 Clock = Callable[[], int]
@@ -183,7 +189,11 @@ def _announce(ws: WorkingSet, state: SetState) -> None:
     if any(not share.keeper for share in state.each.shares):
         why = f"if a client has a file open, {state.each.name} cannot leave {state.node}, and {state.node} is fenced"
         click.echo(f"warning: {why}; `quorate doctor` shows what to add", err=True)
-    known = "" if took_ms is None else f"for about {max(1, round(took_ms / 1000))} s, as long as its steps took the last time"
+    known = (
+        ""
+        if took_ms is None
+        else f"for about {max(1, round(took_ms / 1000))} s, as long as its steps took the last time"
+    )
     pause = known or "for some seconds"
     click.echo(f"{state.each.name} goes from {state.node} to {state.each.home}; its clients wait {pause}")
 
@@ -217,7 +227,11 @@ def _failure(ws: WorkingSet, name: str, home: str) -> str:
     if state is None:
         return f"{name} is no longer configured"
     mine = {state.each.resource, *(volume.front for volume in state.each.volumes)}
-    reasons = [each.exit_reason for each in ws.failures if each.node.name == home and each.history_id in mine and each.exit_reason]
+    reasons = [
+        each.exit_reason
+        for each in ws.failures
+        if each.node.name == home and each.history_id in mine and each.exit_reason
+    ]
     why = f": {reasons[-1]}" if reasons else f"; see why: quorate explain {state.each.resource}"
     if state.whereabouts is Whereabouts.HOME:
         return f"{name} is on {home} again, but its volumes are not served from there yet{why}"

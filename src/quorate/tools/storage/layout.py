@@ -20,7 +20,9 @@ from .wanted import Export, Volume, Wanted
 PORT, STAY, HOME = 1000, 200, 100
 PATIENCE_SECONDS = 15  # for a port whose clients have another path: they go over to it first, and do not wait for both
 LOOK_SECONDS = 60  # for a monitor: one that a busy controller delays must not move a set
-STEP_SECONDS = 120  # for each other action: a start that fails moves the set, and a stop that fails is a reason for fencing
+STEP_SECONDS = (
+    120  # for each other action: a start that fails moves the set, and a stop that fails is a reason for fencing
+)
 SERVER_CHARS_MAX = 64  # of the name of a host
 Line = list[str]
 
@@ -55,16 +57,34 @@ def lines(wanted: Wanted, storage: Storage, nodes: Sequence[str], serials: Mappi
 
 
 def _claim(name: str, node: str) -> Iterator[Line]:
-    yield ["primitive", name, "ocf:heartbeat:makeRAID", "params", f"controller={node}", *_every("monitor", 10, LOOK_SECONDS),
-           *_once(start=STEP_SECONDS, stop=STEP_SECONDS), "meta", "resource-stickiness=0"]  # fmt: skip
+    yield [
+        "primitive",
+        name,
+        "ocf:heartbeat:makeRAID",
+        "params",
+        f"controller={node}",
+        *_every("monitor", 10, LOOK_SECONDS),
+        *_once(start=STEP_SECONDS, stop=STEP_SECONDS),
+        "meta",
+        "resource-stickiness=0",
+    ]
     yield ["location", f"{name}-home", name, f"{HOME}:", node]
 
 
 def _port(interface: str, export: Export) -> Iterator[Line]:
     """The monitor of a network port. It goes by the link alone: a port without traffic is no failed port."""
     patience = [f"patience={PATIENCE_SECONDS}"] if export is Export.ISCSI else []
-    yield ["primitive", f"enp-{interface}", "ocf:quorate:NetworkPort", "params", f"interface={interface}", f"name=port-{interface}",
-           *patience, *_every("monitor", 2, LOOK_SECONDS), *_once(start=60, stop=60)]  # fmt: skip
+    yield [
+        "primitive",
+        f"enp-{interface}",
+        "ocf:quorate:NetworkPort",
+        "params",
+        f"interface={interface}",
+        f"name=port-{interface}",
+        *patience,
+        *_every("monitor", 2, LOOK_SECONDS),
+        *_once(start=60, stop=60),
+    ]
     yield ["clone", f"ports-{interface}", f"enp-{interface}", "meta", "interleave=true"]
 
 
@@ -73,12 +93,26 @@ def _set(wanted: Wanted, claims: Sequence[str], attributes: Sequence[str]) -> It
     copy."""
     name = wanted.name
     journal = [f"journal={wanted.journal}"] if wanted.journal else []
-    yield ["primitive", name, "ocf:heartbeat:makeRAID", "params", f"set={name}", f"disks={' '.join(wanted.disks)}", *journal,
-           *_every("monitor", 2 if wanted.journal else 10, LOOK_SECONDS),
-           *_once(start=STEP_SECONDS, stop=STEP_SECONDS), "meta", f"resource-stickiness={STAY}"]  # fmt: skip
+    yield [
+        "primitive",
+        name,
+        "ocf:heartbeat:makeRAID",
+        "params",
+        f"set={name}",
+        f"disks={' '.join(wanted.disks)}",
+        *journal,
+        *_every("monitor", 2 if wanted.journal else 10, LOOK_SECONDS),
+        *_once(start=STEP_SECONDS, stop=STEP_SECONDS),
+        "meta",
+        f"resource-stickiness={STAY}",
+    ]
     yield ["location", f"{name}-home", name, f"{HOME}:", wanted.home]
-    if attributes:  # a port that nobody has looked at yet counts as up: else the controller that looks first would get the set
-        rules = [word for each in attributes for word in ("rule", f"{PORT}:", "not_defined", each, "or", each, "ne", "0")]
+    if (
+        attributes
+    ):  # a port that nobody has looked at yet counts as up: else the controller that looks first would get the set
+        rules = [
+            word for each in attributes for word in ("rule", f"{PORT}:", "not_defined", each, "or", each, "ne", "0")
+        ]
         yield ["location", f"{name}-port", name, *rules]
     for claim in claims:  # not Mandatory: the set would be restarted whenever the claim goes home
         yield ["order", f"{name}-after-{claim}", "Optional:", claim, name]
@@ -87,7 +121,9 @@ def _set(wanted: Wanted, claims: Sequence[str], attributes: Sequence[str]) -> It
 def _front(wanted: Wanted, volume: Volume, serial: str, place: int, nodes: Sequence[str]) -> Iterator[Line]:
     name = wanted.name if place == 0 else f"{wanted.name}-{volume.name}"
     told = ";".join(f"{node}:{','.join(addresses)}" for node, addresses in sorted(wanted.portals.items()))
-    return front(wanted.name, volume.name, serial, name, [*([f"portals={told}"] if told else []), *naming(volume.name, *nodes)])
+    return front(
+        wanted.name, volume.name, serial, name, [*([f"portals={told}"] if told else []), *naming(volume.name, *nodes)]
+    )
 
 
 def naming(*names: str) -> list[str]:
@@ -97,11 +133,31 @@ def naming(*names: str) -> list[str]:
 
 def front(array: str, volume: str, serial: str, name: str, more: Sequence[str]) -> Iterator[Line]:
     """The lines of a volume's front. `name`: ends the ids. Each step waits for what the other controller has sent to end."""
-    yield ["primitive", f"front-{name}", "ocf:quorate:VolumeFront", "params", f"set={array}", f"volume={volume}",
-           f"serial={serial}", *more, *_every("monitor", 10, LOOK_SECONDS), "role=Promoted",
-           *_every("monitor", 11, LOOK_SECONDS), "role=Unpromoted",
-           *_once(**dict.fromkeys(("start", "stop", "promote", "demote", "notify"), STEP_SECONDS))]  # fmt: skip
-    yield ["clone", f"cache-{name}", f"front-{name}", "meta", "promotable=true", "clone-max=2", "notify=true", "interleave=true"]
+    yield [
+        "primitive",
+        f"front-{name}",
+        "ocf:quorate:VolumeFront",
+        "params",
+        f"set={array}",
+        f"volume={volume}",
+        f"serial={serial}",
+        *more,
+        *_every("monitor", 10, LOOK_SECONDS),
+        "role=Promoted",
+        *_every("monitor", 11, LOOK_SECONDS),
+        "role=Unpromoted",
+        *_once(**dict.fromkeys(("start", "stop", "promote", "demote", "notify"), STEP_SECONDS)),
+    ]
+    yield [
+        "clone",
+        f"cache-{name}",
+        f"front-{name}",
+        "meta",
+        "promotable=true",
+        "clone-max=2",
+        "notify=true",
+        "interleave=true",
+    ]
     yield ["order", f"{name}-then-front", "Mandatory:", f"{array}:start", f"cache-{name}:promote"]
     yield ["colocation", f"front-where-{name}", "inf:", f"cache-{name}:Promoted", array]
 
@@ -113,7 +169,10 @@ def _files(wanted: Wanted, nodes: Sequence[str], fsid: int) -> Iterator[Line]:
     name = wanted.name
     mounts = [mount(name, volume.name, wanted.file_system) for volume in wanted.volumes]
     server = clients(f"clients-{name}", [directory(name, volume.name) for volume in wanted.volumes], nodes)
-    exports = [export(name, volume.name, wanted.clients, "rw,sync", number) for number, volume in enumerate(wanted.volumes, fsid)]
+    exports = [
+        export(name, volume.name, wanted.clients, "rw,sync", number)
+        for number, volume in enumerate(wanted.volumes, fsid)
+    ]
     members = [*mounts, server, *exports, _address(wanted, f"VIP-{wanted.number}")]
     yield from members
     yield ["group", f"nas-{name}", *(line[1] for line in members)]
@@ -122,15 +181,32 @@ def _files(wanted: Wanted, nodes: Sequence[str], fsid: int) -> Iterator[Line]:
 
 
 def mount(name: str, volume: str, file_system: str) -> Line:
-    return ["primitive", f"fs-{name}-{volume}", "ocf:heartbeat:Filesystem", "params", f"device={device(name, volume)}",
-            f"directory={directory(name, volume)}", f"fstype={file_system}", *_every("monitor", 20, LOOK_SECONDS),
-            *_once(start=STEP_SECONDS, stop=STEP_SECONDS)]  # fmt: skip
+    return [
+        "primitive",
+        f"fs-{name}-{volume}",
+        "ocf:heartbeat:Filesystem",
+        "params",
+        f"device={device(name, volume)}",
+        f"directory={directory(name, volume)}",
+        f"fstype={file_system}",
+        *_every("monitor", 20, LOOK_SECONDS),
+        *_once(start=STEP_SECONDS, stop=STEP_SECONDS),
+    ]
 
 
 def export(name: str, volume: str, clients: str, options: str, fsid: int) -> Line:
-    return ["primitive", f"export-{name}-{volume}", "ocf:heartbeat:exportfs", "params", f"directory={directory(name, volume)}",
-            f"clientspec={clients}", f"options={options}", f"fsid={fsid}", *_every("monitor", 10, LOOK_SECONDS),
-            *_once(start=STEP_SECONDS, stop=STEP_SECONDS)]  # fmt: skip
+    return [
+        "primitive",
+        f"export-{name}-{volume}",
+        "ocf:heartbeat:exportfs",
+        "params",
+        f"directory={directory(name, volume)}",
+        f"clientspec={clients}",
+        f"options={options}",
+        f"fsid={fsid}",
+        *_every("monitor", 10, LOOK_SECONDS),
+        *_once(start=STEP_SECONDS, stop=STEP_SECONDS),
+    ]
 
 
 def directory(name: str, volume: str) -> str:
@@ -140,8 +216,16 @@ def directory(name: str, volume: str) -> str:
 def clients(name: str, directories: Sequence[str], nodes: Sequence[str]) -> Line:
     """The resource that keeps the state of NFS clients. The servers of both controllers call themselves by one name, made of theirs."""
     server = "-".join(sorted(nodes))[:SERVER_CHARS_MAX]
-    return ["primitive", name, "ocf:quorate:NfsClients", "params", f"directories={' '.join(directories)}", f"server={server}",
-            *_every("monitor", 5, LOOK_SECONDS), *_once(start=STEP_SECONDS, stop=STEP_SECONDS)]  # fmt: skip
+    return [
+        "primitive",
+        name,
+        "ocf:quorate:NfsClients",
+        "params",
+        f"directories={' '.join(directories)}",
+        f"server={server}",
+        *_every("monitor", 5, LOOK_SECONDS),
+        *_once(start=STEP_SECONDS, stop=STEP_SECONDS),
+    ]
 
 
 def _mirrors(wanted: Wanted) -> Iterator[Line]:
@@ -153,10 +237,28 @@ def _mirrors(wanted: Wanted) -> Iterator[Line]:
     yield ["colocation", f"{address}-where-{name}", "inf:", address, name]
     for volume in wanted.volumes:
         mirror = f"mirror-{name}-{volume.name}"
-        yield ["primitive", f"{mirror}-side", "ocf:linbit:drbd", "params", f"drbd_resource={volume.name}",
-               *_every("monitor", 20, LOOK_SECONDS), "role=Promoted", *_every("monitor", 30, LOOK_SECONDS), "role=Unpromoted",
-               *_once(start=240, **dict.fromkeys(("stop", "promote", "demote", "notify"), STEP_SECONDS))]  # fmt: skip
-        yield ["clone", mirror, f"{mirror}-side", "meta", "promotable=true", "clone-max=1", "notify=true", "interleave=true"]
+        yield [
+            "primitive",
+            f"{mirror}-side",
+            "ocf:linbit:drbd",
+            "params",
+            f"drbd_resource={volume.name}",
+            *_every("monitor", 20, LOOK_SECONDS),
+            "role=Promoted",
+            *_every("monitor", 30, LOOK_SECONDS),
+            "role=Unpromoted",
+            *_once(start=240, **dict.fromkeys(("stop", "promote", "demote", "notify"), STEP_SECONDS)),
+        ]
+        yield [
+            "clone",
+            mirror,
+            f"{mirror}-side",
+            "meta",
+            "promotable=true",
+            "clone-max=1",
+            "notify=true",
+            "interleave=true",
+        ]
         yield ["order", f"{address}-then-{mirror}", "Mandatory:", address, mirror]
         yield ["colocation", f"{mirror}-where-{address}", "inf:", mirror, address]
 
@@ -165,8 +267,16 @@ def _address(wanted: Wanted, name: str) -> Line:
     assert wanted.address is not None
     card = [f"nic={wanted.ports[0]}"] if len(wanted.ports) == 1 else []
     place = [f"ip={wanted.address.ip}", f"cidr_netmask={wanted.address.network.prefixlen}"]
-    return ["primitive", name, "ocf:heartbeat:IPaddr2", "params", *place, *card, *_every("monitor", 10, LOOK_SECONDS),
-            *_once(start=STEP_SECONDS, stop=STEP_SECONDS)]  # fmt: skip
+    return [
+        "primitive",
+        name,
+        "ocf:heartbeat:IPaddr2",
+        "params",
+        *place,
+        *card,
+        *_every("monitor", 10, LOOK_SECONDS),
+        *_once(start=STEP_SECONDS, stop=STEP_SECONDS),
+    ]
 
 
 def _every(name: str, seconds: int, timeout: int = 0) -> Line:
@@ -175,9 +285,6 @@ def _every(name: str, seconds: int, timeout: int = 0) -> Line:
 
 def _once(**timeouts: int) -> Line:
     return [word for name, seconds in timeouts.items() for word in ("op", name, f"timeout={seconds}s")]
-
-
-# ---- parameters ------------------------------------------------------------------------------------------------------
 
 
 _PARAMETERS = "instance_attributes"

@@ -68,15 +68,17 @@ def _check(state: SetState, new: str, devices: Devices) -> None:
     if not state.each.exported:
         raise refused(f"{name} exports nothing by iSCSI or NFS, and only such sets can be renamed", Exit.CONFIG)
     if state.whereabouts is Whereabouts.AWAY:
-        raise refused(f"{name} {state.sentence}: it would go home now. Do that first: quorate storage give-back {name}", Exit.UNSAFE)
+        raise refused(
+            f"{name} {state.sentence}: it would go home now. Do that first: quorate storage give-back {name}",
+            Exit.UNSAFE,
+        )
     if devices.missing(name) or devices.array(name, "sync_action") not in _SETTLED:
-        raise refused(f"{name} lacks a disk, or md repairs it: wait until `cat /proc/mdstat` shows it whole and idle", Exit.UNSAFE)
+        raise refused(
+            f"{name} lacks a disk, or md repairs it: wait until `cat /proc/mdstat` shows it whole and idle", Exit.UNSAFE
+        )
     if devices.array(new, "array_state") not in ("", "clear"):
         raise refused(f"this controller has another array that is called {new}", Exit.EXISTS)
     volumes.check_can_stop(state)
-
-
-# ---- the configuration ------------------------------------------------------------------------------------------------
 
 
 def _stage(staged: StagedCib, old: str, new: str) -> None:
@@ -111,7 +113,9 @@ def _follow_group(staged: StagedCib, old: str, new: str) -> None:
 def _new_ids(staged: StagedCib, each: StorageSet, new: str) -> dict[str, str]:
     """The new ids of the set's resources, and of their constraints, as far as its name is in them."""
     own = [each.resource, *(id for volume in each.volumes for id in (volume.front, volume.clone))]
-    own += [id for share in each.shares for id in (share.mount, share.export, share.group, share.keeper, *share.addresses)]
+    own += [
+        id for share in each.shares for id in (share.mount, share.export, share.group, share.keeper, *share.addresses)
+    ]
     bound = [
         constraint.get("id") or ""
         for constraint in structure.constraints(staged.configuration)
@@ -146,9 +150,6 @@ def _take_back(staged: StagedCib, changes: Sequence[ParameterChange]) -> None:
     staged.cib.touch()
 
 
-# ---- carrying it out --------------------------------------------------------------------------------------------------
-
-
 def _carried_out(call: Invocation, session: Session, old: str, new: str) -> bool:
     """Stop a set and commit its new name. Returns whether clients are served again then. Raises CommandFailed when nothing was changed."""
     staged = session.staged
@@ -169,15 +170,25 @@ def _carried_out(call: Invocation, session: Session, old: str, new: str) -> bool
 
 def _is_served(ws: WorkingSet, name: str) -> bool:
     state = next((each for each in states(ws) if each.each.name == name), None)
-    if state is None or state.whereabouts not in (Whereabouts.HOME, Whereabouts.AWAY, Whereabouts.HOMELESS) or state.task:
+    if (
+        state is None
+        or state.whereabouts not in (Whereabouts.HOME, Whereabouts.AWAY, Whereabouts.HOMELESS)
+        or state.task
+    ):
         return False
-    return not any(state.unserved.values()) and all(any(path.is_best for path in paths) for paths in state.paths.values())
+    return not any(state.unserved.values()) and all(
+        any(path.is_best for path in paths) for paths in state.paths.values()
+    )
 
 
 def _reason(ws: WorkingSet, name: str) -> str:
     state = next((each for each in states(ws) if each.each.name == name), None)
     if state is None:
         return ""
-    own = {state.each.resource, *(volume.front for volume in state.each.volumes), *(share.mount for share in state.each.shares)}
+    own = {
+        state.each.resource,
+        *(volume.front for volume in state.each.volumes),
+        *(share.mount for share in state.each.shares),
+    }
     reasons = [each.exit_reason for each in ws.failures if each.history_id in own and each.exit_reason]
     return f": {reasons[-1]}" if reasons else ""

@@ -34,9 +34,14 @@ def extended(state: SetState, volume: str, size: str, devices: Devices) -> tuple
         raise refused(f"{state.each.name} has no volume {volume}".rstrip(), Exit.NOSUCH)
     place = devices.mounted_at(f"/dev/{group}/{volume}")
     grow = ("lvextend", *(["--resizefs"] if place else []), "--size", size, f"{group}/{volume}")
-    after = [f"The file system at {place} has the new size."] if place else [
-        "Clients are given the new size within 30 s. Then type this on each client: iscsiadm -m node --rescan; multipathd resize map NAME"
-    ]  # fmt: skip
+    after = (
+        [f"The file system at {place} has the new size."]
+        if place
+        else [
+            "Clients are given the new size within 30 s. Then type this on each client: iscsiadm -m node "
+            "--rescan; multipathd resize map NAME"
+        ]
+    )
     return [Work(("pvresize", f"/dev/{state.each.name}"), may_stay=True), Work(grow)], after
 
 
@@ -46,7 +51,10 @@ def added(state: SetState, volume: Volume, devices: Devices) -> list[Work]:
     if volume.name in state.each.exported:
         raise refused(f"{state.each.name} exports a volume {volume.name} already", Exit.EXISTS)
     if not state.each.exported:
-        raise refused(f"{state.each.name} exports nothing by iSCSI or NFS, and volumes can be added to such sets only", Exit.CONFIG)
+        raise refused(
+            f"{state.each.name} exports nothing by iSCSI or NFS, and volumes can be added to such sets only",
+            Exit.CONFIG,
+        )
     group = layout.group_of(state.each.name)
     if devices.kernel_name(f"/dev/{group}/{volume.name}"):
         return []
@@ -59,10 +67,13 @@ def front(state: SetState, volume: Volume, beside: Element, nodes: Sequence[str]
     """The lines of the configuration. `beside`: the front of another volume of the set."""
     given: Mapping[str, str] = written_parameters(beside)
     more = [f"{name}={given[name]}" for name in _KEPT if given.get(name)] + layout.naming(volume.name, *nodes)
-    return list(layout.front(state.each.name, volume.name, secrets.token_hex(SERIAL_BYTES), f"{state.each.name}-{volume.name}", more))
+    return list(
+        layout.front(
+            state.each.name, volume.name, secrets.token_hex(SERIAL_BYTES), f"{state.each.name}-{volume.name}", more
+        )
+    )
 
 
-# ---- volumes with files ----------------------------------------------------------------------------------------------
 # Volumes with files of an NFS set that runs: one comes, one goes. The group's resources behind the new one start anew, so clients wait.
 
 

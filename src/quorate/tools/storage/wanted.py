@@ -110,13 +110,17 @@ def volumes_of(given: Sequence[str]) -> tuple[Volume, ...]:
         if colon and (match is None or int(match[1]) == 0):
             raise refused(f"{size!r} is no size for the volume {name}: give it like 500G or 2T")
         if _VOLUME.fullmatch(name) is None:
-            raise refused(f"{name!r} cannot be the name of a volume: a letter, then letters, digits, _ and -, {NAME_CHARS_MAX} at most")
+            raise refused(
+                f"{name!r} cannot be the name of a volume: a letter, then letters, digits, _ and -, {NAME_CHARS_MAX} at most"
+            )
         found.append(Volume(name=name, size=f"{match[1]}{match[2]}" if match else ""))
     names = [each.name for each in found]
     if twice := next((name for name in names if names.count(name) > 1), None):
         raise refused(f"the volume {twice} is given twice")
     if whole := next((each.name for each in found[:-1] if not each.size), None):
-        raise refused(f"the volume {whole} has no size and would take all that the next ones need: --volume {whole}:SIZE")
+        raise refused(
+            f"the volume {whole} has no size and would take all that the next ones need: --volume {whole}:SIZE"
+        )
     return tuple(found)
 
 
@@ -153,5 +157,7 @@ def portals_of(given: Sequence[str], export: Export) -> dict[str, tuple[str, ...
         try:
             found[node] = tuple(str(ipaddress.ip_address(each)) for each in addresses.split(","))
         except ValueError:
-            raise refused(f"{text!r} does not say where clients reach a controller: --portal CONTROLLER:ADDRESS,ADDRESS") from None
+            raise refused(
+                f"{text!r} does not say where clients reach a controller: --portal CONTROLLER:ADDRESS,ADDRESS"
+            ) from None
     return found

@@ -37,17 +37,31 @@ def execute(command: Sequence[str]) -> None:
     environment = {**os.environ, "LC_ALL": "C", "PATH": _PATH}
     try:
         done = subprocess.run(
-            command, stdin=subprocess.DEVNULL, capture_output=True, text=True, errors="replace", env=environment, check=False
+            command,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            errors="replace",
+            env=environment,
+            check=False,
         )
     except FileNotFoundError:
-        raise CommandFailed(Exit.NOT_INSTALLED, f"{command[0]} is not installed: install the package that holds it") from None
+        raise CommandFailed(
+            Exit.NOT_INSTALLED, f"{command[0]} is not installed: install the package that holds it"
+        ) from None
     if done.returncode:
         said = " ".join((done.stderr or done.stdout).split())[-SAID_CHARS_MAX:]
         raise CommandFailed(Exit.ERROR, f"`{shlex.join(command)}` failed: {said or f'exit code {done.returncode}'}")
 
 
 def carry_out(
-    works: Sequence[Work], after: Sequence[str], *, dry_run: bool, yes: bool, last: Callable[[], None] | None = None, again: str = ""
+    works: Sequence[Work],
+    after: Sequence[str],
+    *,
+    dry_run: bool,
+    yes: bool,
+    last: Callable[[], None] | None = None,
+    again: str = "",
 ) -> int:
     """Show commands, ask, and run them. `last`: what is done after the commands, such as a change of the configuration. `after`: what
     people should know then. `again`: how to do what is left, if not command by command. Raises CommandFailed, when all that could be taken
@@ -63,7 +77,11 @@ def carry_out(
         try:
             execute(work.command)
         except (CommandFailed, KeyboardInterrupt) as failure:
-            why = failure.message if isinstance(failure, CommandFailed) else f"`{shlex.join(work.command)}` was interrupted"
+            why = (
+                failure.message
+                if isinstance(failure, CommandFailed)
+                else f"`{shlex.join(work.command)}` was interrupted"
+            )
             raise CommandFailed(Exit.ERROR, "\n".join([why, *_taken_back(done, works[len(done) :], again)])) from None
         done.append(work)
     try:
@@ -91,7 +109,9 @@ def _taken_back(done: Sequence[Work], left: Sequence[Work], again: str = "") -> 
 def served_here(backend: Backend, name: str, now: int) -> SetState:
     """The set, if this controller has it. Raises CommandFailed."""
     if not backend.live:
-        raise refused("this works on the disks of a running cluster only; CIB_file or CIB_shadow is set", Exit.DISCONNECT)
+        raise refused(
+            "this works on the disks of a running cluster only; CIB_file or CIB_shadow is set", Exit.DISCONNECT
+        )
     state = state_of(backend, name, now)
     if state.whereabouts not in (Whereabouts.HOME, Whereabouts.AWAY, Whereabouts.HOMELESS) or state.task:
         raise refused(f"{state.each.name} {state.sentence}, and must run for this", Exit.UNSAFE)
@@ -109,7 +129,6 @@ def state_of(backend: Backend, name: str, now: int) -> SetState:
     return state
 
 
-# ---- looking ---------------------------------------------------------------------------------------------------------
 # Disks and network interfaces of this machine, as far as looking at them changes nothing.
 
 
@@ -130,14 +149,20 @@ class Devices:
     def size(self, device: str) -> int | None:
         """The size of a disk in bytes; None where the kernel does not tell."""
         try:
-            return int(kernel.read_text(self._path(f"sys/class/block/{self.kernel_name(device)}/size"))) * 512  # its unit on every disk
+            return (
+                int(kernel.read_text(self._path(f"sys/class/block/{self.kernel_name(device)}/size"))) * 512
+            )  # its unit on every disk
         except (OSError, ValueError):
             return None
 
     def sector(self, device: str) -> int | None:
         """The size of a disk's smallest request in bytes; None where the kernel does not tell."""
         try:
-            return int(self._path(f"sys/class/block/{self.kernel_name(device)}/queue/logical_block_size").read_text(errors="replace"))
+            return int(
+                self._path(f"sys/class/block/{self.kernel_name(device)}/queue/logical_block_size").read_text(
+                    errors="replace"
+                )
+            )
         except (OSError, ValueError):
             return None
 

@@ -51,7 +51,9 @@ def status(as_json: bool, for_patroni: bool) -> int:
         keys = f"{plural(looks.keys, 'key')}, {looks.claims} of them by quorate claim"
         click.echo(f"{keys}; {plural(looks.leases, 'lease')}; revision {looks.revision}")
         for path in looks.kept:
-            click.echo(f"Values that do not count any more are in {path}. Look whether something is missing, then delete it")
+            click.echo(
+                f"Values that do not count any more are in {path}. Look whether something is missing, then delete it"
+            )
         return Exit.TEMPFAIL if why else 0
 
 
@@ -124,11 +126,14 @@ def leave() -> int:
             if not isinstance(looks, requests.StoreState):
                 raise failure(looks)
             if looks.is_released:
-                click.echo(f"{looks.other} goes on alone. Now remove {looks.node} from [store] in quorate.toml on all nodes")
+                click.echo(
+                    f"{looks.other} goes on alone. Now remove {looks.node} from [store] in quorate.toml on all nodes"
+                )
                 return 0
             if time.clock_gettime(time.CLOCK_BOOTTIME) - began > RELEASE_SECONDS:
                 click.echo(
-                    f"This node has left the store, but {looks.other} does not go on yet. On {looks.other}: quorate store status", err=True
+                    f"This node has left the store, but {looks.other} does not go on yet. On {looks.other}: quorate store status",
+                    err=True,
                 )
                 return Exit.TEMPFAIL
             time.sleep(0.3)
@@ -145,12 +150,13 @@ def forget(config: str | None) -> int:
     quorate must be stopped on this node."""
     kept = _put_aside(read_settings(config_path(config)))
     click.echo(
-        f"The store's files are in {kept} now. Delete them when the other node works" if kept else "This node has no values of a store"
+        f"The store's files are in {kept} now. Delete them when the other node works"
+        if kept
+        else "This node has no values of a store"
     )
     return 0
 
 
-# ---- forgetting ------------------------------------------------------------------------------------------------------
 # Putting the store's files of a stopped node aside.
 
 

@@ -32,7 +32,9 @@ class _ClaimCommand(click.Command):
             return rest
         if given["command"][:1] == ("",) or (is_separator_last and not given["command"]):
             raise click.UsageError("the COMMAND after -- is empty", ctx)
-        if has_separator and not given["command"] and shutil.which(given["name"]):  # otherwise `-- NAME` only ends the options
+        if (
+            has_separator and not given["command"] and shutil.which(given["name"])
+        ):  # otherwise `-- NAME` only ends the options
             raise click.UsageError(f"NAME is missing before --, and {given['name']} is a program", ctx)
         return rest
 
@@ -147,11 +149,16 @@ def _give_back(guarded: GuardedClaim, name: str, finished: Finished | None) -> N
     """Give a claim back, and warn if that fails. The exit code is the command's, whatever comes of this."""
 
     def wait(why: CommandFailed) -> None:
-        click.echo(f"The claim {name} cannot be given back yet: {why.message}. Trying for two minutes; Ctrl-C ends this", err=True)
+        click.echo(
+            f"The claim {name} cannot be given back yet: {why.message}. Trying for two minutes; Ctrl-C ends this",
+            err=True,
+        )
 
     try:
         guarded.release(finished, is_late=wait)
     except (CommandFailed, KeyboardInterrupt) as error:
         why = f": {error.message}" if isinstance(error, CommandFailed) else ""
         remedy = "Later" if finished is None else "This is retried in the background. By hand"
-        click.echo(f"warning: the claim {name} is not given back yet{why}. {remedy}: quorate claim {name} --release", err=True)
+        click.echo(
+            f"warning: the claim {name} is not given back yet{why}. {remedy}: quorate claim {name} --release", err=True
+        )

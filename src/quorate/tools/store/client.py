@@ -66,11 +66,15 @@ class StoreConnection:
                 self._socket.connect(self.path)
             was_in_doubt = self.is_claim_in_doubt
             self.is_claim_in_doubt |= isinstance(request, requests.Claim)
-            self._socket.sendall(frames.frame(requests.encode(requests.StoreQuestion(self._number, request))), socket.MSG_NOSIGNAL)
+            self._socket.sendall(
+                frames.frame(requests.encode(requests.StoreQuestion(self._number, request))), socket.MSG_NOSIGNAL
+            )
             while True:
                 answered = requests.decode_answer(frames.receive(self._socket, requests.FRAME_BYTES_MAX))
                 answer = answered.answer
-                if answered.number == self._number and not isinstance(answer, requests.Watching | requests.Seen | requests.WatchEnded):
+                if answered.number == self._number and not isinstance(
+                    answer, requests.Watching | requests.Seen | requests.WatchEnded
+                ):
                     if isinstance(answer, requests.Unavailable) and answer.code == "many-programs":
                         self.close()  # as the store does
                     if isinstance(answer, requests.Claimed):
@@ -82,7 +86,9 @@ class StoreConnection:
                     return answer
         except PermissionError:
             self.close()
-            raise CommandFailed(Exit.INSUFFICIENT_PRIV, f"No permission to ask {self.path}: be root, or in the group haclient") from None
+            raise CommandFailed(
+                Exit.INSUFFICIENT_PRIV, f"No permission to ask {self.path}: be root, or in the group haclient"
+            ) from None
         except (EOFError, OSError, msgspec.MsgspecError) as error:
             self.close()
             why = getattr(error, "strerror", None) or str(error) or "no answer"

@@ -31,7 +31,9 @@ _IGNORED = (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM, signal
 
 
 class Guardian:
-    def __init__(self, channel: socket.socket, order: Order, job: CommandJob | BlockJob, connection: StoreConnection) -> None:
+    def __init__(
+        self, channel: socket.socket, order: Order, job: CommandJob | BlockJob, connection: StoreConnection
+    ) -> None:
         self._channel, self._order, self._job, self._connection = channel, order, job, connection
         self._confirmed_at = 0.0
         self._is_terminated = False
@@ -98,13 +100,18 @@ class Guardian:
             answer = self._connection.ask(requests.Claim(self._order.name, 0, self._order.holder))
         except CommandFailed:
             return holding.now() - self._confirmed_at < GONE_SECONDS
-        if isinstance(answer, requests.Unavailable) and answer.code in ("many-programs", "acls-unknown"):  # the store has not looked
+        if isinstance(answer, requests.Unavailable) and answer.code in (
+            "many-programs",
+            "acls-unknown",
+        ):  # the store has not looked
             return holding.now() - self._confirmed_at < GONE_SECONDS
         self._confirmed_at = holding.now()
         if isinstance(answer, requests.Claimed):
             return answer.is_mine
         self._is_store_disabled |= isinstance(answer, requests.Unavailable) and requests.is_disabled(answer)
-        return not self._is_store_disabled and (not isinstance(answer, requests.Unavailable) or answer.code != "leaving")
+        return not self._is_store_disabled and (
+            not isinstance(answer, requests.Unavailable) or answer.code != "leaving"
+        )
 
     def _on_sigterm(self, *_: object) -> None:
         """Shorten the wait for the store after the job. The job itself is still guarded, because it may take long to exit."""
@@ -122,7 +129,9 @@ class Guardian:
 
     def _release(self, keep_until: float = 0.0) -> None:
         order = self._order
-        release_patiently(self._connection, order.name, order.holder, keep_until=keep_until, is_terminated=lambda: self._is_terminated)
+        release_patiently(
+            self._connection, order.name, order.holder, keep_until=keep_until, is_terminated=lambda: self._is_terminated
+        )
 
 
 def _wake_on_child_exit() -> int:
@@ -152,7 +161,9 @@ def main() -> None:
     """Guard one claim. The first argument is the descriptor of the channel; the second is the name, for people who read `ps`."""
     channel = socket.socket(fileno=int(sys.argv[1]))
     order = receive(channel)
-    if not isinstance(order, Order) or os.fork():  # a program that waits for all its children must not wait for this one
+    if (
+        not isinstance(order, Order) or os.fork()
+    ):  # a program that waits for all its children must not wait for this one
         os._exit(0)
     job = CommandJob(order, channel) if order.fork_pipe is None else BlockJob(order, order.fork_pipe, channel)
     _detach([channel.fileno(), *job.descriptors])

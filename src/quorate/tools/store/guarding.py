@@ -30,7 +30,11 @@ class GuardedClaim:
     CommandFailed if it cannot be started."""
 
     def __init__(
-        self, connection: StoreConnection, name: str, command: Sequence[str] = (), environment: Mapping[bytes, bytes] | None = None
+        self,
+        connection: StoreConnection,
+        name: str,
+        command: Sequence[str] = (),
+        environment: Mapping[bytes, bytes] | None = None,
     ) -> None:
         self._connection, self._name = connection, name
         self._holder = secrets.token_hex(8)  # it excludes all others on this node
@@ -42,7 +46,9 @@ class GuardedClaim:
             self._channel, self.guardian = self._start_guardian(command, environment or {})
         except OSError as error:
             self._close_fork_pipe()
-            raise CommandFailed(Exit.TEMPFAIL, f"The guardian of the claim {name} cannot be started: {error.strerror or error}") from None
+            raise CommandFailed(
+                Exit.TEMPFAIL, f"The guardian of the claim {name} cannot be started: {error.strerror or error}"
+            ) from None
 
     def take(self, *, wait_seconds: float, keep_seconds: float = 0.0) -> requests.Claimed:
         """Ask for the name, and return who has it then. Once the job has started, the name stays taken for at least `keep_seconds`.
@@ -52,7 +58,13 @@ class GuardedClaim:
         self._may_hold = True
         try:
             retry_seconds = min(keep_seconds / 2, UNDECIDED_SECONDS_MAX)
-            owner = holding.take(self._connection, self._name, holder=self._holder, wait_seconds=wait_seconds, retry_seconds=retry_seconds)
+            owner = holding.take(
+                self._connection,
+                self._name,
+                holder=self._holder,
+                wait_seconds=wait_seconds,
+                retry_seconds=retry_seconds,
+            )
         except CommandFailed:
             self._may_hold = self._connection.is_claim_in_doubt
             raise
@@ -78,7 +90,9 @@ class GuardedClaim:
             send(self._channel, BlockLeft())
             self.release(self.wait())
 
-    def release(self, finished: Finished | None, *, is_late: Callable[[CommandFailed], None] = lambda why: None) -> None:
+    def release(
+        self, finished: Finished | None, *, is_late: Callable[[CommandFailed], None] = lambda why: None
+    ) -> None:
         """Release the name unless processes of the job are left. Raises CommandFailed; the guardian then keeps trying."""
         if finished is not None and finished.has_leftovers:
             return
@@ -106,7 +120,9 @@ class GuardedClaim:
             os.close(self._fork_pipe)
             self._fork_pipe = None
 
-    def _start_guardian(self, command: Sequence[str], environment: Mapping[bytes, bytes]) -> tuple[socket.socket, Ready]:
+    def _start_guardian(
+        self, command: Sequence[str], environment: Mapping[bytes, bytes]
+    ) -> tuple[socket.socket, Ready]:
         channel, other_end = socket_pair()
         with contextlib.ExitStack() as on_failure:
             on_failure.enter_context(channel)
@@ -136,7 +152,9 @@ class GuardedClaim:
 
 def _spawn(name: str, channel: int, fork_pipe: int | None) -> subprocess.Popen[bytes]:
     words = python.module(GUARDIAN_MODULE, str(channel), name.replace("\0", ""))
-    former_mask = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT})  # Ctrl-C would print a traceback while Python starts
+    former_mask = signal.pthread_sigmask(
+        signal.SIG_BLOCK, {signal.SIGINT}
+    )  # Ctrl-C would print a traceback while Python starts
     try:
         if fork_pipe is not None:
             return subprocess.Popen(words, pass_fds=(channel, fork_pipe))

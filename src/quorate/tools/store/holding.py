@@ -22,7 +22,13 @@ def now() -> float:
 
 
 def take(
-    connection: StoreConnection, name: str, *, holder: str = "", ttl_ms: int = 0, wait_seconds: float = 0.0, retry_seconds: float = 0.0
+    connection: StoreConnection,
+    name: str,
+    *,
+    holder: str = "",
+    ttl_ms: int = 0,
+    wait_seconds: float = 0.0,
+    retry_seconds: float = 0.0,
 ) -> requests.Claimed:
     """Ask for a name, and return who has it then. The request can be repeated, so it is sent again if its answer was lost.
 
@@ -44,7 +50,9 @@ def take(
                     return answer
             elif not isinstance(answer, requests.Unavailable):
                 raise failure(answer)
-            elif waited >= (max(retry_seconds, BLINK_SECONDS) if answer.may_count or answer.code in _SHORT else retry_seconds):
+            elif waited >= (
+                max(retry_seconds, BLINK_SECONDS) if answer.may_count or answer.code in _SHORT else retry_seconds
+            ):
                 raise failure(answer)
         time.sleep(AGAIN_SECONDS)
 
@@ -66,7 +74,9 @@ def give_back(
     while True:
         ttl_ms = math.ceil(1000 * (keep_until - now()))
         try:
-            answer = connection.ask(requests.Claim(name, ttl_ms, holder) if holder and ttl_ms > 0 else requests.Release(name, holder))
+            answer = connection.ask(
+                requests.Claim(name, ttl_ms, holder) if holder and ttl_ms > 0 else requests.Release(name, holder)
+            )
         except Absent as error:  # the store's process is replaced, or quorate starts again
             why: CommandFailed = error
         else:

@@ -43,7 +43,10 @@ class CommandJob:
 
     def start(self) -> int:
         """Run the command. Return 0, or the errno if it cannot be started."""
-        with self._trigger, contextlib.suppress(ConnectionError):  # a signal has killed the main process, which `is_running` finds
+        with (
+            self._trigger,
+            contextlib.suppress(ConnectionError),
+        ):  # a signal has killed the main process, which `is_running` finds
             self._trigger.sendall(b"!")
             return int(self._trigger.recv(16) or 0)
         return 0
@@ -149,9 +152,11 @@ class BlockJob:
         self._scan()
         is_in_block = not self.has_ended and not self._caller_done.poll(0)
         return [
-            process for process in processes.all_processes()
-            if process.identity in self._known or (is_in_block and process.pid == self._caller and process.started <= self._began)
-        ]  # fmt: skip
+            process
+            for process in processes.all_processes()
+            if process.identity in self._known
+            or (is_in_block and process.pid == self._caller and process.started <= self._began)
+        ]
 
     def _scan(self) -> bool:
         """Remember the processes of the job, and return whether there are any."""

@@ -70,7 +70,10 @@ def show() -> int:
     if why := problem(settings.store.listen):
         click.echo(f"warning: {why}", err=True)
         return Exit.TEMPFAIL
-    with contextlib.suppress(CommandFailed), StoreConnection(os.environ) as connection:  # who asks may not read the keys: it is only a hint
+    with (
+        contextlib.suppress(CommandFailed),
+        StoreConnection(os.environ) as connection,
+    ):  # who asks may not read the keys: it is only a hint
         for scope in databases(connection):
             click.echo(f"note: {in_words(say('store.scope-in-use', scope=scope))}", err=True)
     return 0
@@ -97,7 +100,11 @@ def problem(listen: tuple[str, int]) -> str:
         return str(answer.get("error") or in_words(say("store.other-etcd", port=listen[1], version=str(version))))
     except (http.client.BadStatusLine, ValueError, AttributeError) as error:
         is_mute = isinstance(error, http.client.RemoteDisconnected)
-        return in_words(say("store.no-answer", port=listen[1], error=str(error)) if is_mute else say("store.other-program", port=listen[1]))
+        return in_words(
+            say("store.no-answer", port=listen[1], error=str(error))
+            if is_mute
+            else say("store.other-program", port=listen[1])
+        )
     except (OSError, http.client.HTTPException) as error:
         return in_words(say("store.no-answer", port=listen[1], error=str(error)))
     finally:

@@ -74,7 +74,10 @@ def descendants(pid: int, *, without: frozenset[tuple[int, int]] = frozenset()) 
 
 def is_guardian(process: Process) -> bool:
     """Return whether this is the guardian of a claim. A command that is about to start has the same command line, but leads no group."""
-    return process.group == process.pid and proc_file(process.pid, "cmdline").split(b"\0")[2:4] == [b"-m", GUARDIAN_MODULE.encode()]
+    return process.group == process.pid and proc_file(process.pid, "cmdline").split(b"\0")[2:4] == [
+        b"-m",
+        GUARDIAN_MODULE.encode(),
+    ]
 
 
 def set_subreaper(is_subreaper: bool) -> None:
@@ -86,7 +89,9 @@ def set_subreaper(is_subreaper: bool) -> None:
 def send_signal(processes: Iterable[Process], number: int) -> None:
     """Send a signal, and then SIGCONT, because a stopped process would not act on it."""
     for process in processes:
-        with contextlib.suppress(ProcessLookupError, PermissionError):  # it has exited, or runs as another user and is waited for
+        with contextlib.suppress(
+            ProcessLookupError, PermissionError
+        ):  # it has exited, or runs as another user and is waited for
             os.kill(process.pid, number)
             os.kill(process.pid, signal.SIGCONT)
 

@@ -36,7 +36,9 @@ def release_patiently(
                 unterminated_at = holding.now()
             if isinstance(error, Absent):
                 is_removed = not os.path.isdir(os.path.dirname(connection.path))
-                is_hopeless = is_removed or holding.now() - answered_at >= (holding.BLINK_SECONDS if is_terminated() else ABSENT_SECONDS)
+                is_hopeless = is_removed or holding.now() - answered_at >= (
+                    holding.BLINK_SECONDS if is_terminated() else ABSENT_SECONDS
+                )
             else:
                 answered_at = holding.now()
                 # A full store may refuse the lease for an expiry, and still accept the release when that time has come.

@@ -44,7 +44,9 @@ class GuardedCommand:
 
     def run(self) -> Finished | None:
         """Run the command until its main process exits. Return None if the guardian was killed; the job is then killed too."""
-        forwarded = {number for number in _FORWARDED if signal.getsignal(number) is not signal.SIG_IGN}  # as under nohup
+        forwarded = {
+            number for number in _FORWARDED if signal.getsignal(number) is not signal.SIG_IGN
+        }  # as under nohup
         interrupts = list[signal.struct_siginfo]()
         former_mask = signal.pthread_sigmask(signal.SIG_BLOCK, {*forwarded, _WAKE_UP})
         try:

@@ -46,14 +46,17 @@ links = [{{name = "net0", kind = "udp", port = 6405, addresses = {{n1 = "10.77.0
 LISTEN = 'listen = {port = %d, certificate = "/etc/quorate/third.crt", key = "/etc/quorate/third.key"}\n'
 HASH = hashlib.sha256(TOKEN.encode()).hexdigest()
 ARBITER_FILE = LISTEN % 6480 + f'clients = [{{name = "n1", token_sha256 = "{HASH}"}}]\n'
-WITNESS_FILE = LISTEN % 6482 + f"""\
+WITNESS_FILE = (
+    LISTEN % 6482
+    + f"""\
 [[clusters]]
 name = "pair"
 nodes = [{{name = "n1", token_sha256 = "{HASH}"}},
          {{name = "n2", token_sha256 = "{2:064}", power = [{{agent = "fence_label", timeout_ms = 600000}}]}}]
 """
+)
 # Both agents only write down as what they run.
-FENCE_AGENT = "#!/bin/sh\nread -r label </proc/self/attr/current; echo \"$label\" >/run/fence-label\n"
+FENCE_AGENT = '#!/bin/sh\nread -r label </proc/self/attr/current; echo "$label" >/run/fence-label\n'
 AGENT = """#!/bin/sh
 case $1 in
 meta-data) echo '<resource-agent name="Label"><version>1.0</version><parameters/><actions/></resource-agent>' ;;
@@ -123,7 +126,11 @@ def ask(url: str, body: str | None = None, token: str = TOKEN) -> str:
     scheme, _, place, path = url.split("/", 3)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE  # of this machine's own servers
-    made = http.client.HTTPSConnection(place, context=context, timeout=300) if scheme == "https:" else http.client.HTTPConnection(place)
+    made = (
+        http.client.HTTPSConnection(place, context=context, timeout=300)
+        if scheme == "https:"
+        else http.client.HTTPConnection(place)
+    )
     try:
         with contextlib.closing(made):
             headers = {"Content-Type": "application/json", **({"Authorization": f"Bearer {token}"} if token else {})}
@@ -144,7 +151,9 @@ def answers(what: str, text: str, url: str, body: str | None = None, token: str 
 
 def denied() -> list[problems.Denial]:
     """As the doctor reads them, from the kernel's log."""
-    return list(problems.parse_denials(subprocess.check_output(["dmesg", "--syslog"], text=True, errors="replace").splitlines()))
+    return list(
+        problems.parse_denials(subprocess.check_output(["dmesg", "--syslog"], text=True, errors="replace").splitlines())
+    )
 
 
 def running() -> list[problems.ConfinedProcess]:
@@ -157,10 +166,14 @@ def set_up() -> None:
     source.write_text(re.sub(r"\nTRIAL_SECONDS = .*", f"\nTRIAL_SECONDS = {PATIENCE_SECONDS}", source.read_text()))
     confinement.TRIAL_SECONDS = PATIENCE_SECONDS
     files = {
-        ETC / "quorate.toml": NODE_FILE, ETC / "arbiter.toml": ARBITER_FILE, ETC / "witness.toml": WITNESS_FILE,
-        KEY: (SHARED / "authkey").read_text(), Path("/root/forbidden"): "harmless\n", Path("/usr/sbin/fence_label"): FENCE_AGENT,
+        ETC / "quorate.toml": NODE_FILE,
+        ETC / "arbiter.toml": ARBITER_FILE,
+        ETC / "witness.toml": WITNESS_FILE,
+        KEY: (SHARED / "authkey").read_text(),
+        Path("/root/forbidden"): "harmless\n",
+        Path("/usr/sbin/fence_label"): FENCE_AGENT,
         Path("/usr/lib/ocf/resource.d/trial/Label"): AGENT,
-    }  # fmt: skip
+    }
     for file, text in files.items():
         file.parent.mkdir(exist_ok=True)
         file.write_text(text)
@@ -175,7 +188,12 @@ def start() -> None:
 
 
 def third_parties() -> None:
-    answers("the lock service answers", "owner", "https://localhost:6480/v1/locks/trial", '{"operation": "acquire", "ttl_ms": 2000}')
+    answers(
+        "the lock service answers",
+        "owner",
+        "https://localhost:6480/v1/locks/trial",
+        '{"operation": "acquire", "ttl_ms": 2000}',
+    )
     power = "https://localhost:6482/v1/clusters/pair/power"
     answers("the witness runs its fence agent", '"on"', power, '{"action": "status", "target": "n2"}')
     say(f"the fence agent has run as {(label := Path('/run/fence-label').read_text().strip())}")
@@ -183,7 +201,10 @@ def third_parties() -> None:
 
 
 def all_confined() -> None:
-    until("all have entered, or given a reason", lambda: sum(bool(each.is_confined or each.outside) for each in running()) == len(ROLES))
+    until(
+        "all have entered, or given a reason",
+        lambda: sum(bool(each.is_confined or each.outside) for each in running()) == len(ROLES),
+    )
     for each in running():
         say(f"  {each.role}: {each.label} {each.outside or ''}")
     assert all(each.is_confined and each.is_enforced for each in running())
@@ -193,14 +214,22 @@ def cluster() -> None:
     if NODE == "n1":
         change = ["cibadmin", "--modify", "--allow-create", "--scope", "configuration", "--xml-text", CONFIGURATION]
         until("the cluster takes a configuration", lambda: subprocess.run(change, check=False).returncode == 0)
-    until("the cluster has started a resource here", lambda: Path("/run/agent-label").exists() and Path("/run/agent-label").read_text())
+    until(
+        "the cluster has started a resource here",
+        lambda: Path("/run/agent-label").exists() and Path("/run/agent-label").read_text(),
+    )
     say(f"the resource agent has run as {(label := Path('/run/agent-label').read_text().strip())}")
     assert "quorate" not in label
 
 
 def servers() -> None:
     answers("the receiver of answers refuses an old link", "Cluster guarded", "http://localhost:8480/answer?t=old")
-    answers("the store takes a value", "revision", "http://127.0.0.1:2379/v3/kv/put", '{"key": "L3NlcnZpY2UvYQ==", "value": "Yg=="}')
+    answers(
+        "the store takes a value",
+        "revision",
+        "http://127.0.0.1:2379/v3/kv/put",
+        '{"key": "L3NlcnZpY2UvYQ==", "value": "Yg=="}',
+    )
 
 
 def console() -> None:
@@ -209,7 +238,10 @@ def console() -> None:
 
 
 def api() -> None:
-    until("a token is made", lambda: command("token", "create", f"t{time.time():.0f}", "--user", "root", "--scope", "configure")[0])
+    until(
+        "a token is made",
+        lambda: command("token", "create", f"t{time.time():.0f}", "--user", "root", "--scope", "configure")[0],
+    )
     token, at = re.findall(r"qc_\S+", Path("/var/log/command.out").read_text())[0], "https://localhost:8443/api/v1"
     answers("the API shows the nodes", '"n2"', f"{at}/status", None, token)
     answers("the API works out an action", "etag", f"{at}/nodes/n2/standby?dry_run=true", "{}", token)
@@ -268,7 +300,20 @@ def tell(found: list[problems.Denial]) -> str:
 
 def main() -> None:
     say(f"Linux {os.uname().release} with {problems.active_module()}")
-    steps = (set_up, forbidden, start, third_parties, servers, cluster, no_denial, console, all_confined, rotation, api, no_denial)
+    steps = (
+        set_up,
+        forbidden,
+        start,
+        third_parties,
+        servers,
+        cluster,
+        no_denial,
+        console,
+        all_confined,
+        rotation,
+        api,
+        no_denial,
+    )
     for step in steps:
         step()
     say("has done its work")

@@ -22,10 +22,15 @@ NEEDS_REBOOT = "touch /run/reboot-required"
 SLOW = "touch /run/shop-installs; sleep 10"
 OFF_SECONDS = 15  # unless the fence device switches it on before
 STEPS = {
-    "fetching": "nodes download", "clearing": "can do without it", "emptying": "services leave", "installing": "begins to install",
-    "checking": "could start the services", "returning": "takes services again", "watching": "are watched",
+    "fetching": "nodes download",
+    "clearing": "can do without it",
+    "emptying": "services leave",
+    "installing": "begins to install",
+    "checking": "could start the services",
+    "returning": "takes services again",
+    "watching": "are watched",
     "finishing": "where the configuration wants",
-}  # fmt: skip
+}
 Round = Callable[[Site], Iterator[str]]
 
 
@@ -77,8 +82,12 @@ def with_reboot(site: Site) -> Iterator[str]:
     require(run["step"] == "done", run["text"])
     require({*site.versions().values()} == {version}, f"the nodes have {site.versions()}")
     require(not {*boots.values()} & {*site.boots().values()}, "a node has not rebooted")
-    require(all(f"{SETTINGS}.dpkg-dist" in " ".join(node["notes"]) for node in run["nodes"]), "the kept file is not named")
-    planned, allowed = ([float(each) for each in re.findall(rf"{words} ([\d.]+) s", plan)] for words in ("for about", "time-outs allow"))
+    require(
+        all(f"{SETTINGS}.dpkg-dist" in " ".join(node["notes"]) for node in run["nodes"]), "the kept file is not named"
+    )
+    planned, allowed = (
+        [float(each) for each in re.findall(rf"{words} ([\d.]+) s", plan)] for words in ("for about", "time-outs allow")
+    )
     told = f"outages {_seconds(customer.outages)}; the plan said about {_seconds(planned)}, and its time-outs allow {_seconds(allowed)}"
     require(len(customer.outages) <= len(planned) and sum(customer.outages) <= sum(allowed), told)
     yield f"a package that needs a reboot: all three rebooted; {told}"
@@ -108,11 +117,25 @@ def refused(site: Site) -> Iterator[str]:
     lock = "import fcntl, time; f = open('/var/lib/dpkg/lock-frontend', 'w'); fcntl.lockf(f, fcntl.LOCK_EX); time.sleep(3600)"
     dead = "/etc/apt/sources.list.d/dead.list"
     for what, cause, remedy, sentence in (
-        ("a source that does not answer", f"echo 'deb http://127.0.0.1:1/ ./' >{dead}", f"rm {dead}", "does not answer"),
-        ("a locked database", f'systemd-run --unit lock python3 -I -c "{lock}"', "systemctl stop lock", "locked or broken"),
-        ("a full disk", "mount -t tmpfs -o size=64k full /var/lib/quorate/update; cat /dev/zero >/var/lib/quorate/update/x; true",
-         "umount /var/lib/quorate/update", "free some space"),
-    ):  # fmt: skip
+        (
+            "a source that does not answer",
+            f"echo 'deb http://127.0.0.1:1/ ./' >{dead}",
+            f"rm {dead}",
+            "does not answer",
+        ),
+        (
+            "a locked database",
+            f'systemd-run --unit lock python3 -I -c "{lock}"',
+            "systemctl stop lock",
+            "locked or broken",
+        ),
+        (
+            "a full disk",
+            "mount -t tmpfs -o size=64k full /var/lib/quorate/update; cat /dev/zero >/var/lib/quorate/update/x; true",
+            "umount /var/lib/quorate/update",
+            "free some space",
+        ),
+    ):
         site.type("c2", cause)
         code, said = site.machines.ask("c1", "quorate update --yes", seconds=1800)
         site.type("c2", remedy)
@@ -120,7 +143,9 @@ def refused(site: Site) -> Iterator[str]:
         yield f"{what}: refused; {next(line for line in said.splitlines() if sentence in line)}"
 
 
-def _cut(site: Site, node: str, step: str, begin: Callable[[], object], *, of_leader: bool = True) -> tuple[dict[str, Any], str]:
+def _cut(
+    site: Site, node: str, step: str, begin: Callable[[], object], *, of_leader: bool = True
+) -> tuple[dict[str, Any], str]:
     """Answers with the run when it has stopped or is done, and a line."""
     asked = next(name for name in MEMBERS if name != node)
     with _customer(site) as customer, ThreadPoolExecutor() as pool:
@@ -140,7 +165,10 @@ def _cut(site: Site, node: str, step: str, begin: Callable[[], object], *, of_le
         site.settle()
     require(run["step"] in ("done", "stopped"), run["text"])
     whose = f"the leader {victim}" if of_leader else victim
-    return run, f"power of {whose} cut in the step {step} of {node}: outages {_seconds(customer.outages)}; {run['text']}"
+    return (
+        run,
+        f"power of {whose} cut in the step {step} of {node}: outages {_seconds(customer.outages)}; {run['text']}",
+    )
 
 
 def leader(site: Site) -> Iterator[str]:
@@ -165,15 +193,21 @@ def leader(site: Site) -> Iterator[str]:
 def node_cut(site: Site) -> Iterator[str]:
     """In the middle of a package's script."""
     version, (node,) = site.source.publish(SLOW), site.owners()
-    run, line = _cut(site, node, "installing", partial(_begin, site, node, f"--only {node} --without-drill"), of_leader=False)
-    require(run["step"] == "done" and site.versions()[node] == version, f"{run['text']}; the nodes have {site.versions()}")
+    run, line = _cut(
+        site, node, "installing", partial(_begin, site, node, f"--only {node} --without-drill"), of_leader=False
+    )
+    require(
+        run["step"] == "done" and site.versions()[node] == version, f"{run['text']}; the nodes have {site.versions()}"
+    )
     yield line
 
 
 def reboots(site: Site) -> Iterator[str]:
     """All systems reboot in the same second, as unattended-upgrades has them do."""
     folder = "/etc/systemd/logind.conf.d"
-    site.on_all(lambda name: f"mkdir -p {folder}; printf '[Login]\\nInhibitDelayMaxSec=30min\\n' >{folder}/zz-quorate.conf")
+    site.on_all(
+        lambda name: f"mkdir -p {folder}; printf '[Login]\\nInhibitDelayMaxSec=30min\\n' >{folder}/zz-quorate.conf"
+    )
     site.on_all(lambda name: "systemctl kill --signal=HUP systemd-logind; systemd-inhibit --list | grep quorate")
     boots, most = site.boots(), 0
     with _customer(site) as customer:
@@ -181,7 +215,10 @@ def reboots(site: Site) -> Iterator[str]:
 
         def have_rebooted() -> bool:
             nonlocal most
-            told = [site.said(name, "cat /proc/sys/kernel/random/boot_id; test -S /run/quorate/courier.sock && echo in") for name in boots]
+            told = [
+                site.said(name, "cat /proc/sys/kernel/random/boot_id; test -S /run/quorate/courier.sock && echo in")
+                for name in boots
+            ]
             most = max(most, sum(not each.endswith("in") for each in told))
             return all(each.endswith("in") and each.split()[0] not in boots.values() for each in told)
 
@@ -204,6 +241,11 @@ def remote(site: Site) -> Iterator[str]:
 
 
 ROUNDS: dict[str, Round] = {
-    "reboot": with_reboot, "broken": broken, "refused": refused, "leader": leader, "node-cut": node_cut, "reboots": reboots,
+    "reboot": with_reboot,
+    "broken": broken,
+    "refused": refused,
+    "leader": leader,
+    "node-cut": node_cut,
+    "reboots": reboots,
     "remote": remote,
-}  # fmt: skip
+}

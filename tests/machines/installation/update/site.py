@@ -28,7 +28,7 @@ systemctl mask --quiet apt-daily.timer apt-daily-upgrade.timer
 """
 _UNUSED = "ssh rpcbind nfs-server nbd-server multipathd targetclid rtslib-fb-targetctl iscsid open-iscsi lvm2-monitor nvmf-autoconnect"
 _RESOURCES = f"""\
-primitive power stonith:fence_laboratory params pcmk_host_list="{' '.join((*MEMBERS, REMOTE))}"
+primitive power stonith:fence_laboratory params pcmk_host_list="{" ".join((*MEMBERS, REMOTE))}"
 rsc_defaults resource-stickiness=100
 op_defaults timeout=120s
 primitive address ocf:heartbeat:IPaddr2 params ip={ADDRESS} cidr_netmask=24 op monitor interval=30s
@@ -55,7 +55,11 @@ class Site:
         self.type("c1", f"quorate init --cluster shop {nodes} && quorate keygen")
         self.type("c1", f"sed -i '/^token_m/d; 1i token_ms = {TOKEN_MS}' /etc/quorate/quorate.toml")
         files = self.type("c1", "tar -cz /etc/quorate 2>/dev/null | base64 -w0")
-        self.on_all(lambda name: f"echo {files} | base64 -d | tar -xz -C / && sed -i 's/^node = .*/node = \"{name}\"/' /etc/quorate/*.toml")
+        self.on_all(
+            lambda name: (
+                f"echo {files} | base64 -d | tar -xz -C / && sed -i 's/^node = .*/node = \"{name}\"/' /etc/quorate/*.toml"
+            )
+        )
         self.on_all(lambda name: "systemctl enable --now quorate")
         until("all are online", self.is_whole)
         self.type("c1", f"crm -F configure load update - <<'E'\n{_RESOURCES}E")
@@ -69,7 +73,10 @@ class Site:
         shutil.copy(package, self._folder / "packages")
         self.source.publish()
         self._boot("c1")
-        self.type("c1", f"set -e\n{_ONLY_OURS}systemctl mask --quiet {_UNUSED}\ndpkg -i {PACKAGES}/{package.name} {PACKAGES}/source/*.deb")
+        self.type(
+            "c1",
+            f"set -e\n{_ONLY_OURS}systemctl mask --quiet {_UNUSED}\ndpkg -i {PACKAGES}/{package.name} {PACKAGES}/source/*.deb",
+        )
         self.type("c1", ": >/etc/machine-id.new; sync -f /etc")
         self.machines.order("off", "c1")
         upper = self._folder / "c1/upper"
@@ -82,7 +89,10 @@ class Site:
     def _boot(self, *names: str) -> None:
         self.machines.order("up", *names)
         for name in names:
-            until(f"{name} has booted", lambda name=name: self.said(name, "systemctl is-system-running") in ("running", "degraded"))  # type: ignore[misc]
+            until(
+                f"{name} has booted",
+                lambda name=name: self.said(name, "systemctl is-system-running") in ("running", "degraded"),  # type: ignore[misc]
+            )
 
     def add_remote(self) -> None:
         self._boot(REMOTE)
@@ -90,11 +100,11 @@ class Site:
         key = self.type("c1", "cat remotekey")
         self.type(REMOTE, f"umask 077; mkdir -p /etc/quorate; cat >/etc/quorate/remotekey <<'E'\n{key}E")
         self.type(REMOTE, "systemctl enable --now quorate-remote")
-        self.type("c1", f"crm configure primitive {REMOTE} ocf:pacemaker:remote params server=10.77.0.{NUMBERS[REMOTE]}")
+        self.type(
+            "c1", f"crm configure primitive {REMOTE} ocf:pacemaker:remote params server=10.77.0.{NUMBERS[REMOTE]}"
+        )
         until("the remote node is online", lambda: f"RemoteOnline: [ {REMOTE} ]" in self.said("c1", "crm_mon -1"))
         self.settle()
-
-    # ---- asking ---------------------------------------------------------------------------------------------------
 
     def said(self, machine: str, command: str) -> str:
         """Whatever its exit code is."""
@@ -113,12 +123,16 @@ class Site:
         return self.on_all(lambda name: "cat /proc/sys/kernel/random/boot_id")
 
     def owners(self) -> list[str]:
-        return [name for name in (*MEMBERS, REMOTE) if ADDRESS in self.said(name, f"ip -brief address show to {ADDRESS}")]
+        return [
+            name for name in (*MEMBERS, REMOTE) if ADDRESS in self.said(name, f"ip -brief address show to {ADDRESS}")
+        ]
 
     def last_words(self, machine: str) -> tuple[str, str]:
         """The DC, and the step of the update, as the log there has them. A command would take longer than some steps do."""
         lines = self.type(machine, "journalctl -b -o cat -u quorate | grep -E ' (dc|update-[a-z]+):'").splitlines()
-        leaders = [name for line in lines if " dc:" in line for name in re.findall(r"\bc\d\b", line.partition(" dc:")[2])]
+        leaders = [
+            name for line in lines if " dc:" in line for name in re.findall(r"\bc\d\b", line.partition(" dc:")[2])
+        ]
         if not leaders:
             raise Trouble("there is no DC")
         return leaders[-1], next((line.rpartition("runs: ")[2] for line in reversed(lines) if " update-" in line), "")
@@ -138,7 +152,9 @@ class Site:
 
         def has_ended() -> bool:
             """The machine may reboot meanwhile."""
-            _, said = self.machines.ask(asked, "quorate update status --wait >/dev/null; quorate update status --json", seconds=3600)
+            _, said = self.machines.ask(
+                asked, "quorate update status --wait >/dev/null; quorate update status --json", seconds=3600
+            )
             told = json.loads(said) if said.startswith("{") and said.rstrip().endswith("}") else None
             found.update(told["run"] or told["earlier"][-1] if told else {})
             return found.get("step") in ("done", "held", "stopped", "abandoned")
@@ -148,4 +164,6 @@ class Site:
 
     def await_line(self, machine: str, text: str) -> None:
         """Until the log of quorate there has it, from now on."""
-        self.type(machine, f"grep -q -m1 -E '{text}' <(journalctl -f -n0 -o cat -u quorate -u quorate-updater 2>/dev/null)")
+        self.type(
+            machine, f"grep -q -m1 -E '{text}' <(journalctl -f -n0 -o cat -u quorate -u quorate-updater 2>/dev/null)"
+        )

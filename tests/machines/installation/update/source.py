@@ -44,7 +44,9 @@ class Source:
             "DEBIAN/postinst": f"#!/bin/sh\nset -e\n{script}\nsystemctl daemon-reload\n",
             SETTINGS[1:]: f"version = {version}\n",
             "usr/lib/systemd/system/shop.service": _UNIT,
-            "usr/lib/shop/serve": _SERVER.format(first="import no_such_library" if is_broken else "", port=PORT, version=version),
+            "usr/lib/shop/serve": _SERVER.format(
+                first="import no_such_library" if is_broken else "", port=PORT, version=version
+            ),
         }
         package = self._folder / f"shop_{version}_all.deb"
         with tempfile.TemporaryDirectory() as place:
@@ -53,7 +55,11 @@ class Source:
                 path.parent.mkdir(parents=True, exist_ok=True)
                 path.write_text(text)
                 path.chmod(0o755 if text.startswith("#!") else 0o644)
-            subprocess.run(["dpkg-deb", "--root-owner-group", "--build", f"{place}/root", package], check=True, stdout=subprocess.DEVNULL)
+            subprocess.run(
+                ["dpkg-deb", "--root-owner-group", "--build", f"{place}/root", package],
+                check=True,
+                stdout=subprocess.DEVNULL,
+            )
         data = package.read_bytes()
         listed = f"{control}Filename: ./{package.name}\nSize: {len(data)}\nSHA256: {hashlib.sha256(data).hexdigest()}\n"
         (self._folder / "Packages").write_text(listed)

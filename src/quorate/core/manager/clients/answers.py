@@ -22,4 +22,6 @@ def reply(event: ev.Asked, rc: int = 0, message: Said = "", data: Any = None) ->
 def answer(client: int, serial: int, rc: int, message: Said, data: Any) -> fx.Answer:
     """The effect that answers a client. It has the message in words, and beside them the sentence where there is one."""
     said = message if isinstance(message, Sentence) else None
-    return fx.Answer(client=client, answer=protocol.Reply(serial=serial, rc=rc, message=in_words(message), data=data, said=said))
+    return fx.Answer(
+        client=client, answer=protocol.Reply(serial=serial, rc=rc, message=in_words(message), data=data, said=said)
+    )

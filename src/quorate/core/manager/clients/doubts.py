@@ -82,11 +82,15 @@ class Doubts:
 
     def _of_removal(self, name: str) -> Sentence | None:
         """No force removes a node whose services may run."""
-        return self._said("refusals.alive-no-removal" if self._has_stopped(name) else "refusals.alive-fence-first", name)
+        return self._said(
+            "refusals.alive-no-removal" if self._has_stopped(name) else "refusals.alive-fence-first", name
+        )
 
     def _of_change(self, name: str) -> Sentence | None:
         """The objection to replacing or renaming a node that is alive, or None. What was there would count as gone, as after a removal."""
-        return self._said("answers.alive-unless-forced" if self._has_stopped(name) else "answers.alive-unless-fenced", name)
+        return self._said(
+            "answers.alive-unless-forced" if self._has_stopped(name) else "answers.alive-unless-fenced", name
+        )
 
     def _has_stopped(self, name: str) -> bool:
         return settled_by(self._cluster.state.presence(name)) is not None

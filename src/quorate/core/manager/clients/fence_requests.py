@@ -67,7 +67,10 @@ class FenceRequests:
         out: list[Output] = []
         for key, waiting in self._open:
             request = waiting.request
-            if not isinstance(request, (protocol.FenceAsked, protocol.FenceConfirmed)) or request.target != result.target:
+            if (
+                not isinstance(request, (protocol.FenceAsked, protocol.FenceConfirmed))
+                or request.target != result.target
+            ):
                 continue
             if isinstance(request, protocol.FenceConfirmed) and not result.by_hand:
                 continue
@@ -101,8 +104,10 @@ class FenceRequests:
         if isinstance(request, protocol.FenceAsked) and request.action != "on":
             if self._cluster.state.boot_ids.get(request.target, "") != waiting.boot_id:
                 return self._open.close(key, rc=RC_ERROR, message=say("refusals.booted-unfenced", node=request.target))
-        if isinstance(request, protocol.FenceAsked) and not self._is_wanted_by_others(key, request) and (
-            self._fencer.withdraw(request.target, request.action)
+        if (
+            isinstance(request, protocol.FenceAsked)
+            and not self._is_wanted_by_others(key, request)
+            and (self._fencer.withdraw(request.target, request.action))
         ):
             return self._open.close(key, rc=RC_TIMEOUT, message=say("refusals.fencing-not-begun", node=request.target))
         return self._open.close(key, rc=RC_TIMEOUT, message=say("refusals.fencing-goes-on"))
@@ -112,11 +117,17 @@ class FenceRequests:
         What has begun goes on."""
         for key, waiting in self._open:
             request = waiting.request
-            if waiting.client == client and isinstance(request, protocol.FenceAsked) and not self._is_wanted_by_others(key, request):
+            if (
+                waiting.client == client
+                and isinstance(request, protocol.FenceAsked)
+                and not self._is_wanted_by_others(key, request)
+            ):
                 self._fencer.withdraw(request.target, request.action)
 
     def _is_wanted_by_others(self, key: str, request: protocol.FenceAsked) -> bool:
         """Whether somebody else here still waits for the same."""
         need = need_of(request.target, request.action, True)
         others = (waiting.request for other, waiting in self._open if other != key)
-        return any(isinstance(each, protocol.FenceAsked) and need_of(each.target, each.action, True) == need for each in others)
+        return any(
+            isinstance(each, protocol.FenceAsked) and need_of(each.target, each.action, True) == need for each in others
+        )

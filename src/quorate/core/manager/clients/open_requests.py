@@ -74,7 +74,10 @@ class OpenRequests:
     def is_full(self, event: ev.Asked) -> bool:
         """Whether there is no room for another request of the one who asks. Root has as much room as all others together."""
         is_roots = _is_roots(event)
-        return len(self._open) >= OPEN_MAX and sum(waiting.is_roots == is_roots for waiting in self._open.values()) >= OPEN_MAX
+        return (
+            len(self._open) >= OPEN_MAX
+            and sum(waiting.is_roots == is_roots for waiting in self._open.values()) >= OPEN_MAX
+        )
 
     def number(self) -> int:
         """Another one each time, in this manager's run."""
@@ -85,11 +88,18 @@ class OpenRequests:
         number = self.number()
         return f"{self._cluster.node}-{self._cluster.situation.incarnation}-{number}"
 
-    def add(self, key: str, event: ev.Asked, entry: entries.Entry | None, deadline: int, boot_id: str = "") -> OpenRequest:
+    def add(
+        self, key: str, event: ev.Asked, entry: entries.Entry | None, deadline: int, boot_id: str = ""
+    ) -> OpenRequest:
         waiting = self._open[key] = OpenRequest(
-            client=event.client, serial=event.request.serial, request=event.request, entry=entry, deadline=deadline, boot_id=boot_id,
+            client=event.client,
+            serial=event.request.serial,
+            request=event.request,
+            entry=entry,
+            deadline=deadline,
+            boot_id=boot_id,
             is_roots=_is_roots(event),
-        )  # fmt: skip
+        )
         return waiting
 
     def get(self, key: str) -> OpenRequest | None:
@@ -123,7 +133,6 @@ class OpenRequests:
         return answer(client, serial, rc, message, data)
 
 
-# ---- requests that go through the log --------------------------------------------------------------------------------
 # Requests that go through the log, each until its answer is due.
 # Decided here: when a request is logged, when it is answered, and what a client is told while the cluster cannot decide. A configuration
 # change is answered when it is committed and every synced member has applied it, everything else when it is applied here. What became of
@@ -171,7 +180,9 @@ class Logged:
         if not isinstance(entry, entries.Change) or entry.is_of_status:
             return True
         state, wall = self._cluster.state, self._cluster.wall
-        return self._cluster.situation.rights.write or (entry.forced and not acl.is_restricted(state.cib, entry.user, wall))
+        return self._cluster.situation.rights.write or (
+            entry.forced and not acl.is_restricted(state.cib, entry.user, wall)
+        )
 
     def _log(self, key: str, waiting: OpenRequest, entry: entries.Entry) -> Output:
         """Give an entry to the log in the form that fits the present state, or answer the request where there is nothing to log."""
@@ -182,8 +193,6 @@ class Logged:
             waiting.entry = entry = settled
         waiting.logged = True
         return fx.Log(entry=entry)
-
-    # ---- what the log says ------------------------------------------------------------------------------------------
 
     def find(self, entry: entries.Entry) -> OpenRequest | None:
         """The request of which this entry was made."""
@@ -210,9 +219,9 @@ class Logged:
         replica = self._cluster.replica
         return None if replica is None or replica.view is None else replica.view.id
 
-    # ---- what is due ------------------------------------------------------------------------------------------------
-
-    def settle(self, key: str, waiting: OpenRequest, entry: entries.Entry, replica: Replication, now: int) -> list[Output]:
+    def settle(
+        self, key: str, waiting: OpenRequest, entry: entries.Entry, replica: Replication, now: int
+    ) -> list[Output]:
         """Answer it, or log it again."""
         if waiting.applied and waiting.view != self._view():  # its numbers were those of a view that is over
             waiting.logged = waiting.applied = waiting.committed = False
@@ -234,11 +243,15 @@ class Logged:
 
     def _awaits_release(self, waiting: OpenRequest) -> bool:
         """Return whether this change is to release nodes from their promise to self-fence, and some are still bound."""
-        return bool(self._cluster.still_bound) and waiting.committed and waiting.index == self._cluster.still_bound_since
+        return (
+            bool(self._cluster.still_bound) and waiting.committed and waiting.index == self._cluster.still_bound_since
+        )
 
     def expire(self, key: str, waiting: OpenRequest) -> Output:
         if self._awaits_release(waiting):
-            return self._open.close(key, rc=RC_INDETERMINATE, message=say("promise.not-released", nodes=self._cluster.still_bound))
+            return self._open.close(
+                key, rc=RC_INDETERMINATE, message=say("promise.not-released", nodes=self._cluster.still_bound)
+            )
         if waiting.logged or getattr(waiting.entry, "request", "") in self._cluster.state.fates:
             return self._open.close(key, rc=RC_INDETERMINATE, message=say("refusals.not-confirmed"))
         if not self._cluster.situation.synced:

@@ -29,7 +29,9 @@ def node_promises(cluster: KnownCluster) -> tuple[protocol.NodePromise, ...]:
         protocol.NodePromise(
             node=name,
             promise=record.promise,
-            failover_ms=failover_ms(record.promise.off_ms, timing.token_ms, timing.drift_ppm) if record.promise.off_ms else 0,
+            failover_ms=failover_ms(record.promise.off_ms, timing.token_ms, timing.drift_ppm)
+            if record.promise.off_ms
+            else 0,
             is_assumed=record.is_assumed,
         )
         for name, record in sorted(cluster.promises.records.items())
@@ -46,7 +48,9 @@ def fencing_off_banner(cluster: KnownCluster) -> Sentence:
 
 def promise_banners(cluster: KnownCluster) -> Iterator[Sentence]:
     """Yield a warning for each promise that is not what the options and settings ask for."""
-    promises = [entry for entry in node_promises(cluster) if entry.node in cluster.situation.online and entry.promise.off_ms]
+    promises = [
+        entry for entry in node_promises(cluster) if entry.node in cluster.situation.online and entry.promise.off_ms
+    ]
     if cluster.still_bound:
         yield say("promise.still-bound", nodes=cluster.still_bound)
     if too_short := next((entry for entry in promises if entry.promise.reason == "too-short"), None):
@@ -60,7 +64,9 @@ def promise_banners(cluster: KnownCluster) -> Iterator[Sentence]:
             yield say("promise.no-device", node=entry.node)
     if promises and cluster.options.failover_time_ms != COMPATIBLE:
         records = cluster.promises.records
-        unmet = tuple(name for name in cluster.electorate.votes if name not in records or records[name].is_older_release)
+        unmet = tuple(
+            name for name in cluster.electorate.votes if name not in records or records[name].is_older_release
+        )
         if older := cluster.log.older_than(PROMISES):
             yield say("promise.older-release", nodes=older)
         elif unmet and any(entry.is_assumed for entry in promises):
@@ -78,6 +84,12 @@ def failover_time_refusal(cluster: KnownCluster, xml: bytes | None) -> Said:
     timing = cluster.timing
     for value in values:
         time_ms = parse_interval_ms(value)
-        if time_ms is not None and time_ms < timing.shortest_failover_ms and time_ms != cluster.options.failover_time_ms:
-            return say("promise.refused-short", value=value, token_ms=timing.token_ms, least_ms=timing.shortest_failover_ms)
+        if (
+            time_ms is not None
+            and time_ms < timing.shortest_failover_ms
+            and time_ms != cluster.options.failover_time_ms
+        ):
+            return say(
+                "promise.refused-short", value=value, token_ms=timing.token_ms, least_ms=timing.shortest_failover_ms
+            )
     return ""

@@ -40,8 +40,6 @@ class Queries:
         self.was_synced = False
         self._looks: list[tuple[ev.Asked, protocol.StatusQuery, int]] = []  # who, question, until when it may wait
 
-    # ---- the configuration ------------------------------------------------------------------------------------------
-
     def cib(self, event: ev.Asked, request: protocol.CibQuery) -> Output:
         if request.xpath is not None and not paths.is_quick(request.xpath):
             refused = changes.not_quick(request.xpath)
@@ -57,8 +55,6 @@ class Queries:
             return reply(event, rc=RC_NO_SUCH, message=say("refusals.no-section"))
         return reply(event, data=data)
 
-    # ---- attributes -------------------------------------------------------------------------------------------------
-
     def attributes(self, event: ev.Asked, request: protocol.AttributeQuery) -> Output:
         cluster = self._cluster
         node = cluster.node if request.node is None else request.node
@@ -68,7 +64,11 @@ class Queries:
         values = [protocol.AttributeValue(node=name, name=request.name, value=value) for name, value in seen.items()]
         told: Said = ""
         if not values:
-            told = say("refusals.unset-on", name=request.name, node=node) if node else say("refusals.unset", name=request.name)
+            told = (
+                say("refusals.unset-on", name=request.name, node=node)
+                if node
+                else say("refusals.unset", name=request.name)
+            )
             if restricted.is_restricted(cluster, event):
                 told = say("refusals.or-not-readable", problem=told, user=event.user)
         answer = protocol.AttributeReply(
@@ -84,13 +84,9 @@ class Queries:
             return current
         return None if update.value is None else next_value(current, name, update.value)
 
-    # ---- fencing ----------------------------------------------------------------------------------------------------
-
     def fence_history(self, event: ev.Asked, request: protocol.FenceHistory) -> Output:
         records = [record for record in fence_records(self._cluster.state) if request.target in (None, record.target)]
         return reply(event, data=[_plain(record) for record in records])
-
-    # ---- the status -------------------------------------------------------------------------------------------------
 
     @property
     def defers_status(self) -> bool:

@@ -22,7 +22,6 @@ from ..cluster import KnownCluster
 from ..signs import Signs
 from ..waiting_for import CONFIRM, WaitingFor, lacks_votes
 
-# ---- wall times ------------------------------------------------------------------------------------------------------
 # Moments of the monotonic clock as wall seconds.
 
 
@@ -44,11 +43,13 @@ class WallTimes:
         return self._known[at]
 
 
-# ---- open questions --------------------------------------------------------------------------------------------------
-
-
 def open_questions(
-    cluster: KnownCluster, arbitration: Arbitration, waiting_for: WaitingFor, signs: Signs, wall_times: WallTimes, now: int
+    cluster: KnownCluster,
+    arbitration: Arbitration,
+    waiting_for: WaitingFor,
+    signs: Signs,
+    wall_times: WallTimes,
+    now: int,
 ) -> Iterator[OpenQuestion]:
     if lacks_votes(cluster.situation):
         return
@@ -58,7 +59,9 @@ def open_questions(
             until = arbitration.postponed_until(lost)
             question = _of_takeover(lost, 0 if until >= NEVER else wall_times.wall_of(until, now, cluster.wall))
             if signs.of(lost.name) is not None:  # a yes would be refused
-                question = msgspec.structs.replace(question, words=tuple(word for word in question.words if word != "now"))
+                question = msgspec.structs.replace(
+                    question, words=tuple(word for word in question.words if word != "now")
+                )
             if question.words:
                 yield question
     for waiting in waiting_for.lasting(now):

@@ -52,7 +52,6 @@ from .status_page import StatusPage
 from .waits import Wait, Waits
 from .writes import Writes
 
-# ---- changes without a version ---------------------------------------------------------------------------------------
 # Changes that no version of the configuration counts: rights, links, arbiters, fencing, words of people, and what is waited for.
 # Looked at after every event while somebody has subscribed, so only what is at hand is compared.
 
@@ -61,7 +60,9 @@ _TOLD = (entries.FenceRequest, entries.FenceResult, entries.TakeoverWord)
 
 
 class UnversionedState:
-    def __init__(self, cluster: KnownCluster, arbitration: Arbitration, waiting_for: WaitingFor, link_facts: LinkFacts) -> None:
+    def __init__(
+        self, cluster: KnownCluster, arbitration: Arbitration, waiting_for: WaitingFor, link_facts: LinkFacts
+    ) -> None:
         self._cluster = cluster
         self._arbitration = arbitration
         self._waiting_for = waiting_for
@@ -72,7 +73,9 @@ class UnversionedState:
 
     def inner(self, event: ev.Applied | ev.Committed | ev.EntryLost) -> None:
         entry = event.entry
-        if isinstance(event, ev.Applied) and (isinstance(entry, _TOLD) or (isinstance(entry, entries.HistoryCleared) and entry.fences)):
+        if isinstance(event, ev.Applied) and (
+            isinstance(entry, _TOLD) or (isinstance(entry, entries.HistoryCleared) and entry.fences)
+        ):
             self._entries += 1
 
     def count(self) -> int:
@@ -90,9 +93,6 @@ class UnversionedState:
             self._seen = seen
             self._count += 1
         return self._count
-
-
-# ---- requests --------------------------------------------------------------------------------------------------------
 
 
 ID_CHARACTERS_MAX = 500  # of a request: all members remember those of the last ones
@@ -179,9 +179,9 @@ class Requests(ManagerPart):
             return request
         replica = self._cluster.replica
         is_known = replica is not None and not replica.older_than(MEMBERS_PRIVACY)
-        return rights.confined(remote, request, delayed_count=self._attributes.delayed_count(remote), has_own_privacy=is_known)
-
-    # ---- what clients say -------------------------------------------------------------------------------------------
+        return rights.confined(
+            remote, request, delayed_count=self._attributes.delayed_count(remote), has_own_privacy=is_known
+        )
 
     def _asked(self, event: ev.Asked, now: int) -> list[Output]:
         request = event.request
@@ -196,7 +196,9 @@ class Requests(ManagerPart):
             return [reply(event, rc=RC_USAGE, message=say("refusals.long-id", most=ID_CHARACTERS_MAX, count=count))]
         request = self._confined(event.remote, self._as_meant(request))
         event = msgspec.structs.replace(event, request=request)
-        if event.remote and (refused := rights.objection(self._cluster.state.cib, event.remote, request, self._attributes.waiting)):
+        if event.remote and (
+            refused := rights.objection(self._cluster.state.cib, event.remote, request, self._attributes.waiting)
+        ):
             return [reply(event, rc=RC_PERMISSION, message=refused)]
         if not restricted.is_allowed(self._cluster, event):
             return [reply(event, rc=RC_PERMISSION, message=say("refusals.restricted", user=event.user))]
@@ -280,9 +282,13 @@ class Requests(ManagerPart):
 
     def _raise_alert(self, event: ev.Asked, request: protocol.AlertRaised, now: int) -> list[Output]:
         if request.kind not in OWN_KINDS:
-            return [reply(event, rc=RC_USAGE, message=say("refusals.no-alert", kind=request.kind, kinds=tuple(OWN_KINDS)))]
+            return [
+                reply(event, rc=RC_USAGE, message=say("refusals.no-alert", kind=request.kind, kinds=tuple(OWN_KINDS)))
+            ]
         cluster = self._cluster
-        raised = cluster.optional_parts.call("alerts", None, self._alerts.raised, request, now, cluster.wall, cluster.state)
+        raised = cluster.optional_parts.call(
+            "alerts", None, self._alerts.raised, request, now, cluster.wall, cluster.state
+        )
         if raised is None:
             return [reply(event, rc=RC_ERROR, message=next(format_parts(cluster.node, ["alerts"])))]
         number, sent = raised
@@ -296,8 +302,6 @@ class Requests(ManagerPart):
         self._settings.client_gone(client)
         self._queries.client_gone(client)
         self._subscribers.pop(client, None)
-
-    # ---- what the driver and the log say ----------------------------------------------------------------------------
 
     def _metadata_loaded(self, event: ev.MetadataLoaded) -> list[Output]:
         rc = 0 if event.xml is not None else RC_ERROR
@@ -318,7 +322,9 @@ class Requests(ManagerPart):
             return self._logged.inner(waiting, event, now)
         return self._inner_attribute(entry, event, now) if isinstance(entry, entries.AttributeUpdate) else []
 
-    def _inner_attribute(self, entry: entries.AttributeUpdate, event: ev.Applied | ev.Committed | ev.EntryLost, now: int) -> list[Output]:
+    def _inner_attribute(
+        self, entry: entries.AttributeUpdate, event: ev.Applied | ev.Committed | ev.EntryLost, now: int
+    ) -> list[Output]:
         """Handle the fate of an attribute update that nobody waits for."""
         if isinstance(event, ev.EntryLost):
             return list(self._attributes.lost(entry, now, pauses=event.cause in NO_ROOM))
@@ -329,10 +335,9 @@ class Requests(ManagerPart):
     def _told(self, words: list[Wait | Output]) -> list[Output]:
         """What the waits have to say: those that are over are answered."""
         return [
-            self._open.answer(word.client, word.serial, word.rc, word.message) if isinstance(word, Wait) else word for word in words
+            self._open.answer(word.client, word.serial, word.rc, word.message) if isinstance(word, Wait) else word
+            for word in words
         ]
-
-    # ---- what is due ------------------------------------------------------------------------------------------------
 
     def _answer_due(self, now: int) -> list[Output]:
         out = self._queries.settle(now)
@@ -345,7 +350,9 @@ class Requests(ManagerPart):
             if waiting.entry is None:
                 out += self._fencings.settle(key, waiting)
             else:
-                out += self._writes.overtaken(key, waiting) or self._logged.settle(key, waiting, waiting.entry, replica, now)
+                out += self._writes.overtaken(key, waiting) or self._logged.settle(
+                    key, waiting, waiting.entry, replica, now
+                )
         out += self._writes.tickets.settle(self._cluster.situation, replica.epoch)
         if words := self._waits.settle(now):
             out += self._told(words)
@@ -383,7 +390,9 @@ class Requests(ManagerPart):
         out: list[Output] = []
         for key, waiting in self._open:
             if waiting.deadline <= now:
-                out.append(self._fencings.expire(key, waiting) if waiting.entry is None else self._logged.expire(key, waiting))
+                out.append(
+                    self._fencings.expire(key, waiting) if waiting.entry is None else self._logged.expire(key, waiting)
+                )
         out += self._told(self._waits.expired(now))
         out += self._queries.settle(now)
         if self._open or self._doubts or self._waits.any_own or self._queries.has_waiting:

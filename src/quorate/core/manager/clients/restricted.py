@@ -75,7 +75,11 @@ def attributes(cluster: KnownCluster, event: ev.Asked, name: str, values: dict[s
         for node, value in values.items():
             status.set_attribute(cib, node, name, value)
     permissions = acl.Permissions(cib, acl.permissions_of(cib, event.user, event.groups))
-    return {node: value for node, value in values.items() if any(permissions.may_read(pair, "value") for pair in _pairs(cib, node, name))}
+    return {
+        node: value
+        for node, value in values.items()
+        if any(permissions.may_read(pair, "value") for pair in _pairs(cib, node, name))
+    }
 
 
 def _pairs(cib: Cib, node: str, name: str) -> list[Element]:
@@ -84,7 +88,9 @@ def _pairs(cib: Cib, node: str, name: str) -> list[Element]:
     return [pair for pair in found if pair.get("name") == name]
 
 
-def answer(cluster: KnownCluster, page: StatusPage, event: ev.Asked, request: protocol.StatusQuery, now: int) -> protocol.Answer:
+def answer(
+    cluster: KnownCluster, page: StatusPage, event: ev.Asked, request: protocol.StatusQuery, now: int
+) -> protocol.Answer:
     """The status as the one who asks may see it."""
     if not event.remote and not is_restricted(cluster, event):
         return page.reply(request, now)

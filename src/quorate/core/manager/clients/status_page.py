@@ -44,7 +44,6 @@ from ..waiting_for import Awaited, WaitingFor
 from .promise_status import fencing_off_banner, node_promises, promise_banners
 from .questions import WallTimes, open_questions
 
-# ---- a thin quorum ---------------------------------------------------------------------------------------------------
 # Whether the cluster can lose one more node and keep its quorum.
 
 
@@ -55,7 +54,11 @@ def thin_quorum(cluster: KnownCluster, arbitration: Arbitration, now: int) -> Se
     """A warning that the loss of one more node would cost the quorum. None where it would not, and while all nodes are here: how many may
     fail then is a matter of the configuration."""
     rights, presences, electorate = cluster.situation.rights, cluster.state.presences, cluster.electorate
-    away = tuple(name for name in electorate.votes if presences.get(name) not in (Presence.ONLINE, Presence.JOINING, Presence.GRACED))
+    away = tuple(
+        name
+        for name in electorate.votes
+        if presences.get(name) not in (Presence.ONLINE, Presence.JOINING, Presence.GRACED)
+    )
     if not rights.quorate or not away or rights.policy in _GO_ON:
         return None
     standing = arbitration.standing(now)
@@ -79,7 +82,6 @@ def _goes_on(electorate: Electorate, presences: Mapping[str, Presence], lost: st
     return is_quorate(electorate, known)[0]
 
 
-# ---- untrusted fence devices -----------------------------------------------------------------------------------------
 # Fence devices that are not used because their word is worth nothing: what the status says of them, and of whom nothing else can end.
 
 
@@ -93,7 +95,6 @@ def untrusted_devices(state: ReplicatedState) -> Iterator[Sentence]:
             yield say("manager.device-lied", device=device.id, node=lied[device.id])
 
 
-# ---- the store of two nodes ------------------------------------------------------------------------------------------
 # What the status says of a store of two nodes: what each node has won, and that it stays closed until somebody does something.
 
 
@@ -111,9 +112,6 @@ def store_banners(cib: Cib, online: Collection[str]) -> Iterator[Sentence]:
             yield say("manager.store-closed", node=name, why=say(f"store.{told.why}", node=told.other))
         if told.why == won.DISABLED and (cause := known_attribute(cib, name, won.CAUSE_ATTRIBUTE)):
             yield say("store.failed", node=name, cause=cause[:200])
-
-
-# ---- the status ------------------------------------------------------------------------------------------------------
 
 
 SLOW_MAX = 5  # operations that a status names above all others
@@ -158,7 +156,11 @@ class StatusPage:
         slowed = [Awaited(code="slowed-down", said=said) for said in self._controller.slowed_down()]
         waiting = (*self._waiting_for.waiting(now), *slowed)
         thin = thin_quorum(cluster, self._arbitration, now)
-        banners = (*(each.said for each in waiting), *self._banners(), *([thin] if thin is not None else []))  # what is down comes first
+        banners = (
+            *(each.said for each in waiting),
+            *self._banners(),
+            *([thin] if thin is not None else []),
+        )  # what is down comes first
         banners += tuple(said for _, said in self._executor.slow()[:SLOW_MAX])
         return protocol.StatusReply(
             serial=request.serial,
@@ -185,7 +187,9 @@ class StatusPage:
             keys_behind=self._keys_behind(),
             waiting=tuple(each.told for each in waiting),
             arbiters=tuple(arbiters_told.states(self._arbitration, self._arbitration.postponed(now), now)),
-            questions=tuple(open_questions(cluster, self._arbitration, self._waiting_for, self._signs, self._wall_times, now)),
+            questions=tuple(
+                open_questions(cluster, self._arbitration, self._waiting_for, self._signs, self._wall_times, now)
+            ),
             sentences=banners,
             losses=self._losses.known,
             polled=self._list_polled(),
@@ -214,7 +218,9 @@ class StatusPage:
         forgetful = cluster.replica.older_than(HANDOVERS) if cluster.replica is not None else ()
         for name, node_id, votes in cluster.configuration.nodes:
             record = cluster.state.record(name)
-            lost_at = self._arbitration.lost_at.get((name, record.boot_id)) if record.presence is Presence.LOST else None
+            lost_at = (
+                self._arbitration.lost_at.get((name, record.boot_id)) if record.presence is Presence.LOST else None
+            )
             nodes.append(
                 protocol.NodeFacts(
                     id=node_id,
@@ -244,7 +250,9 @@ class StatusPage:
 
     def _usage(self) -> Iterator[usage.NodeUsage]:
         for name in self._cluster.situation.online:
-            if "usage" in optional_parts.decode(known_attribute(self._cluster.state.cib, name, optional_parts.ATTRIBUTE)):
+            if "usage" in optional_parts.decode(
+                known_attribute(self._cluster.state.cib, name, optional_parts.ATTRIBUTE)
+            ):
                 continue  # its last figures would grow stale
             told = known_attribute(self._cluster.state.cib, name, usage.ATTRIBUTE)
             if told and (found := usage.read(name, told)) is not None:
@@ -273,8 +281,6 @@ class StatusPage:
         """Nodes that do not use the newest key yet."""
         keys = self._link_facts.keys
         return tuple(map(self._cluster.configuration.name_of, keys.behind)) if keys is not None else ()
-
-    # ---- what whoever looks at the cluster must know first ----------------------------------------------------------
 
     def _banners(self) -> Iterator[Sentence]:
         cluster, situation, options = self._cluster, self._cluster.situation, self._cluster.options
@@ -312,7 +318,9 @@ class StatusPage:
             name = node.get("uname", "")
             yield from left_running.sentences(name, known_attribute(cluster.state.cib, name, left_running.ATTRIBUTE))
         published = {name: known_attribute(cluster.state.cib, name, link_faults.ATTRIBUTE) for name in situation.online}
-        yield from link_faults.format_faults({name: link_faults.decode(value) for name, value in published.items() if value})
+        yield from link_faults.format_faults(
+            {name: link_faults.decode(value) for name, value in published.items() if value}
+        )
 
     def _describe_disabled_parts(self) -> Iterator[Sentence]:
         cluster = self._cluster
@@ -353,7 +361,9 @@ def fence_records(state: ReplicatedState) -> list[protocol.FenceRecord]:
     records = []
     for fence in state.fences.values():
         request, result = fence.request, fence.result
-        outcome = "pending" if result is None else "success" if result.confirmed and not is_refuted(result) else "failed"
+        outcome = (
+            "pending" if result is None else "success" if result.confirmed and not is_refuted(result) else "failed"
+        )
         records.append(
             protocol.FenceRecord(
                 id=request.id,

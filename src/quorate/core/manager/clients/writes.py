@@ -39,7 +39,6 @@ from .open_requests import Logged, OpenRequest, OpenRequests
 from .promise_status import failover_time_refusal
 from .queries import Queries
 
-# ---- tickets without quorum ------------------------------------------------------------------------------------------
 # Orders about tickets that a side without quorum is given, as booth gives them.
 # Tickets stand in the status section, which every side of a split cluster may change. When the sides meet, one state is kept, so an order
 # that was confirmed could be lost: a granted ticket's service runs nowhere, a revoked one's runs on beside the other site.
@@ -88,7 +87,10 @@ class TicketOrders:
         if grants := [ticket for ticket, order in orders.items() if not _is_taken(order)]:
             return [], say("refusals.ticket-without-quorum", ticket=grants[0])
         states = self._states()
-        self._taken |= {ticket: _Taken(entry, _granted(states.get(ticket)), order.get("term", "")) for ticket, order in orders.items()}
+        self._taken |= {
+            ticket: _Taken(entry, _granted(states.get(ticket)), order.get("term", ""))
+            for ticket, order in orders.items()
+        }
         return [fx.Log(entry=entry)], say("refusals.ticket-taken-here", ticket=next(iter(orders)))
 
     def settle(self, situation: ev.Situation, epoch: int) -> list[Output]:
@@ -122,7 +124,6 @@ def _is_owed(state: Element | None, taken: _Taken) -> bool:
     return granted == taken.granted or not granted.isdecimal() or whole(granted) <= taken.entry.at
 
 
-# ---- new remote and guest nodes --------------------------------------------------------------------------------------
 # Why a change must not bring in a remote or guest node: a member has its name, or runs a release that knows no such nodes. The containers
 # of a bundle with a primitive inside are guest nodes, too.
 # Neither can be forced. Members of a former release take what runs on a remote node for stopped, and one of them may be the DC.
@@ -159,11 +160,10 @@ def _new_inside(cib: Cib, top: Element) -> str:
     """A primitive that comes into a bundle: with the bundle, or by a patch set that creates it there."""
     created = (each for each in top.iter("change") if _IN_BUNDLE.search(each.get("path", "")))
     there = {each.get("id") for each in cib.configuration.iterfind("resources/bundle/primitive")}
-    coming = (each.get("id", "") for holder in (*bundles.filled(top), *created) for each in holder.iterchildren("primitive"))
+    coming = (
+        each.get("id", "") for holder in (*bundles.filled(top), *created) for each in holder.iterchildren("primitive")
+    )
     return next((id for id in coming if id not in there), "")
-
-
-# ---- changes ---------------------------------------------------------------------------------------------------------
 
 
 COMMAND_MAX = 1_000  # characters of it that the history keeps
@@ -187,8 +187,6 @@ class Writes:
         self._logged = logged
         self._open = waiting
         self.tickets = TicketOrders(cluster)
-
-    # ---- the configuration ------------------------------------------------------------------------------------------
 
     def change(self, event: ev.Asked, request: protocol.CibChange, now: int) -> list[Output]:
         cluster = self._cluster
@@ -263,12 +261,15 @@ class Writes:
         if xml is None:
             return [reply(event, rc=RC_NO_SUCH, message=say("refusals.no-node", node=request.node))]
         change = protocol.CibChange(
-            serial=request.serial, request=request.request, user=request.user, client=request.client, kind="delete",
-            section="nodes", xml=xml,
-        )  # fmt: skip
+            serial=request.serial,
+            request=request.request,
+            user=request.user,
+            client=request.client,
+            kind="delete",
+            section="nodes",
+            xml=xml,
+        )
         return self.change(event, change, now)
-
-    # ---- attributes -------------------------------------------------------------------------------------------------
 
     def attribute(self, event: ev.Asked, request: protocol.AttributeSet, now: int) -> list[Output]:
         """Answered when it is applied here, or at once if it has a delay (queries know it all the same)."""
@@ -276,7 +277,11 @@ class Writes:
             try:
                 compiled(request.name)
             except PatternError as error:
-                return [reply(event, rc=RC_USAGE, message=say("refusals.no-expression", name=request.name, error=error.said))]
+                return [
+                    reply(
+                        event, rc=RC_USAGE, message=say("refusals.no-expression", name=request.name, error=error.said)
+                    )
+                ]
         update = entries.AttributeUpdate(
             request=request.request,
             node=request.node or self._cluster.node,
@@ -302,8 +307,6 @@ class Writes:
             current = self._queries.attribute(update.node, update.name, update.set_type)
             update = msgspec.structs.replace(update, value=next_value(current, update.name, update.value))
         return self._attributes.set(update, delay_ms, now)
-
-    # ---- words of people --------------------------------------------------------------------------------------------
 
     def takeover_word(self, event: ev.Asked, request: protocol.TakeoverAsked, now: int) -> list[Output]:
         """About a lost node; whether it may still be said is decided when it is applied."""
@@ -341,18 +344,32 @@ class Writes:
             else next((e for e in state.iter("lrm_resource") if e.get("id") == request.resource), None)
         )
         if history is None:
-            return [reply(event, rc=RC_NO_SUCH, message=say("refusals.no-history", resource=request.resource, node=request.node))]
+            return [
+                reply(
+                    event,
+                    rc=RC_NO_SUCH,
+                    message=say("refusals.no-history", resource=request.resource, node=request.node),
+                )
+            ]
         number = self._open.number()
         result = entries.ActionResult(
             key=f"0:{number}:0:by-hand-{cluster.node}-{cluster.situation.incarnation}",
-            node=request.node, executor=request.node, resource=request.resource,
-            agent_class=history.get("class") or "", provider=history.get("provider"), agent=history.get("type") or "",
-            operation="asyncmon", interval_ms=0, rc=1, status=0, call_id=number,
-            reason=f"failure reported by hand ({event.user})", started_at=cluster.wall, changed_at=cluster.wall,
-        )  # fmt: skip
+            node=request.node,
+            executor=request.node,
+            resource=request.resource,
+            agent_class=history.get("class") or "",
+            provider=history.get("provider"),
+            agent=history.get("type") or "",
+            operation="asyncmon",
+            interval_ms=0,
+            rc=1,
+            status=0,
+            call_id=number,
+            reason=f"failure reported by hand ({event.user})",
+            started_at=cluster.wall,
+            changed_at=cluster.wall,
+        )
         return [fx.Log(entry=result), reply(event)]
-
-    # ---- requests that are nothing but an entry ---------------------------------------------------------------------
 
     def clear_fencings(self, event: ev.Asked, request: protocol.FenceHistory, now: int) -> list[Output]:
         key = request.request or self._open.new_id()

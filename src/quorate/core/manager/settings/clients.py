@@ -49,7 +49,9 @@ class _Open(msgspec.Struct):
 
 
 class SettingsRequests:
-    def __init__(self, cluster: KnownCluster, arbitration: Arbitration, files: SettingsFiles, switching: Switching) -> None:
+    def __init__(
+        self, cluster: KnownCluster, arbitration: Arbitration, files: SettingsFiles, switching: Switching
+    ) -> None:
         self._cluster = cluster
         self._arbitration = arbitration
         self._files = files
@@ -107,8 +109,6 @@ class SettingsRequests:
                 out.append(self._entry(waiting, agreed))
         return out
 
-    # ---- whether it may be ------------------------------------------------------------------------------------------
-
     def _refusal(self, request: SettingsChange, agreed: Agreed | None, now: int) -> tuple[int, Said]:
         """Whether nothing is to be tried at all, and why."""
         state, situation = self._cluster.state, self._cluster.situation
@@ -117,7 +117,9 @@ class SettingsRequests:
         if agreed is None:
             return CONFIGURATION, self._why_none()
         if not (situation.rights.quorate and situation.rights.write):
-            is_passing = situation.rights.quorate or situation.rights.deliberating  # an arbiter or a disk has not answered yet
+            is_passing = (
+                situation.rights.quorate or situation.rights.deliberating
+            )  # an arbiter or a disk has not answered yet
             return (DISCONNECTED if is_passing else QUORUM), say("refusals.settings-no-quorum")
         if request.next.epoch != agreed.epoch:
             return UNSAFE, say("refusals.settings-old", epoch=agreed.epoch)
@@ -174,8 +176,6 @@ class SettingsRequests:
         if other := [name for name, hello in hellos.items() if hello.settings_digest != digest]:
             return say("refusals.files-differ", nodes=tuple(other))
         return say("refusals.settings-none")
-
-    # ---- what becomes of it -----------------------------------------------------------------------------------------
 
     def _entry(self, waiting: _Open, agreed: Agreed) -> fx.Log:
         cluster = self._cluster

@@ -23,7 +23,9 @@ class SettingsFiles:
 
     def __init__(self, cluster: KnownCluster) -> None:
         self._cluster = cluster
-        self._edited: Agreed | None = None  # what this node's file says, if somebody has edited it since the last agreement
+        self._edited: Agreed | None = (
+            None  # what this node's file says, if somebody has edited it since the last agreement
+        )
         self._before: Agreed | None = None  # the settings that were agreed last
         self._told: dict[str, Agreed | None] = {}  # what other members' files say, told in this view
         self._number = 0
@@ -56,7 +58,9 @@ class SettingsFiles:
             return []
         self._number += 1
         request = f"{_FILE}{cluster.node}:{cluster.situation.incarnation}:{self._number}"
-        return [fx.Log(entry=entries.Noted(request=request, rc=0, message=proposal.text if proposal is not None else ""))]
+        return [
+            fx.Log(entry=entries.Noted(request=request, rc=0, message=proposal.text if proposal is not None else ""))
+        ]
 
     def proposal(self, agreed: Agreed | None) -> Agreed | None:
         """What this node's file says, where something else was agreed."""
@@ -89,7 +93,11 @@ class SettingsFiles:
         found = {name: _parsed(hello.file.decode(errors="replace")) for name, hello in hellos.items()}
         found |= {name: file for name, file in self._told.items() if name in hellos}
         found[self._cluster.node] = self.proposal(agreed)
-        return {name: file for name, file in found.items() if file is not None and agreed is not None and not file.says_the_same(agreed)}
+        return {
+            name: file
+            for name, file in found.items()
+            if file is not None and agreed is not None and not file.says_the_same(agreed)
+        }
 
     def of_nodes(self, agreed: Agreed | None) -> tuple[NodeSettings, ...]:
         """Who is here, and what its file says."""

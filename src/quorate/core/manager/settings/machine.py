@@ -37,14 +37,26 @@ class AgreedSettings(ManagerPart):
     """Follows the settings that the cluster has agreed on. The manager calls `follow` before each look at the situation."""
 
     EVENTS = (
-        ev.FileRead, ev.Applied, ev.EntryLost, ev.Drained, group.SettingsHeard, group.Reconfigured, group.ViewChanged, group.EngineGone,
-    )  # fmt: skip
+        ev.FileRead,
+        ev.Applied,
+        ev.EntryLost,
+        ev.Drained,
+        group.SettingsHeard,
+        group.Reconfigured,
+        group.ViewChanged,
+        group.EngineGone,
+    )
     TIMERS = ("settings-",)
 
     def __init__(
-        self, cluster: KnownCluster, arbitration: Arbitration, engine_restarts: EngineRestarts, executor: Executor, signs: Signs,
+        self,
+        cluster: KnownCluster,
+        arbitration: Arbitration,
+        engine_restarts: EngineRestarts,
+        executor: Executor,
+        signs: Signs,
         records: PromiseRecords,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._cluster = cluster
         self._local = cluster.configuration
         self.agreed: Agreed | None = None
@@ -86,8 +98,6 @@ class AgreedSettings(ManagerPart):
         """Whether all change their engine and this node's has not ended yet."""
         return self._switching.is_awaited
 
-    # ---- following --------------------------------------------------------------------------------------------------
-
     def follow(self) -> bool:
         """Whether the settings that this node has applied are others than before; then all that is counted by them is."""
         agreed = agreed_in(self._cluster.state.cib)
@@ -105,7 +115,13 @@ class AgreedSettings(ManagerPart):
     def _tell(self) -> list[Output]:
         """Engine and driver: what holds now, once it cannot be undone."""
         replica, agreed = self._cluster.replica, self.agreed
-        if agreed is None or agreed.former is not None or agreed == self._told or replica is None or not replica.settings_stand:
+        if (
+            agreed is None
+            or agreed.former is not None
+            or agreed == self._told
+            or replica is None
+            or not replica.settings_stand
+        ):
             return []
         self._told = agreed
         self._files.follow(agreed)
@@ -115,8 +131,6 @@ class AgreedSettings(ManagerPart):
         out: list[Output] = [told, fx.SaveSettings(agreed=agreed, passed=self._files.passed)]
         is_as_begun = agreed.epoch == 1 and wanted is None  # the first settings are those of the file
         return out if is_as_begun else [*out, fx.ToEngine(request=group.Reconfigure(agreed=for_engine))]
-
-    # ---- what is heard ----------------------------------------------------------------------------------------------
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
         now = moment.now
@@ -150,7 +164,9 @@ class AgreedSettings(ManagerPart):
         comes with the cluster's state. Both steps of a change have one epoch: who has only the first is behind. Who has the last may
         have lost the others before it told its engine."""
         own, rights = self.agreed, self._cluster.situation.rights
-        is_ours = agreed.cluster == self._cluster.configuration.cluster and (own is None or own.identity == agreed.identity)
+        is_ours = agreed.cluster == self._cluster.configuration.cluster and (
+            own is None or own.identity == agreed.identity
+        )
         known = -1 if own is None else own.epoch - (own.former is not None)
         if not is_ours or rights.write or known > agreed.epoch:
             return []
@@ -161,8 +177,6 @@ class AgreedSettings(ManagerPart):
         if event.problem and (known is None or known.problem != event.problem):
             return [fx.Report(severity="warning", code="settings-not-active", fields={"problem": event.problem})]
         return []
-
-    # ---- clients ----------------------------------------------------------------------------------------------------
 
     def asked(self, event: ev.Asked, now: int) -> list[Output]:
         return self._clients.asked(event, self.agreed, now)

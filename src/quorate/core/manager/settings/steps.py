@@ -31,7 +31,6 @@ from ..promise_records import PromiseRecords
 from .files import SettingsFiles
 from .switching import Switching
 
-# ---- objections to a change ------------------------------------------------------------------------------------------
 # What speaks against a change of the settings at present, beside what the settings themselves say (`core/quorum/agreement`).
 
 
@@ -61,15 +60,14 @@ def costs_quorum(state: ReplicatedState, arbitration: Arbitration, step: Agreed,
     staying = msgspec.structs.replace(standing, granted=standing.granted - standing.leaving, leaving=0)
     for settings, heard in ((step, standing), (agreement.ended(step), staying)):
         electorate = agreement.electorate_of(settings)
-        known = QuorumFacts(presences=state.presences, seen_all=True, synced=True, writable=True, policy="stop", standing=heard)
+        known = QuorumFacts(
+            presences=state.presences, seen_all=True, synced=True, writable=True, policy="stop", standing=heard
+        )
         if not is_quorate(electorate, known)[0]:
             votes = present_votes(electorate, state.presences) + staying.granted
             total = electorate.expected + electorate.arbiter_votes
             return say("refusals.costs-quorum", votes=votes, total=total, needed=electorate.needed)
     return ""
-
-
-# ---- the DC's steps --------------------------------------------------------------------------------------------------
 
 
 RETRY_NS = 500 * MILLISECOND  # before a step is tried again that the log lost
@@ -78,7 +76,12 @@ STEP_TIMER = "settings-step"
 
 class Steps:
     def __init__(
-        self, cluster: KnownCluster, arbitration: Arbitration, files: SettingsFiles, switching: Switching, records: PromiseRecords
+        self,
+        cluster: KnownCluster,
+        arbitration: Arbitration,
+        files: SettingsFiles,
+        switching: Switching,
+        records: PromiseRecords,
     ) -> None:
         self._cluster = cluster
         self._records = records

@@ -36,7 +36,6 @@ from ..cluster import KnownCluster
 from ..engine_restarts import EngineRestarts
 from ..signs import Signs
 
-# ---- looking for the others ------------------------------------------------------------------------------------------
 # A node that may run another engine than the others looks for them on both.
 # Nodes on different engines do not hear each other. One that fails while all change their engine may come back with the former one when
 # the others have agreed on the next, or with the next one when they have gone back. So each node keeps on its disk between which engines
@@ -136,7 +135,9 @@ class Search:
         if situation.rights.deliberating:
             return None
         keeps = situation.rights.fence or bool(self._executor.services())
-        if keeps and not (self._sees_others() and (not situation.rights.fence or engine != former and len(situation.online) == 1)):
+        if keeps and not (
+            self._sees_others() and (not situation.rights.fence or engine != former and len(situation.online) == 1)
+        ):
             return None
         if engine == former or keeps or not self._changes:
             return self._viewed_at + min(STAY_MAX_NS, STAY_NS << min(self._changes // 2, DOUBLED_MAX))
@@ -157,13 +158,12 @@ class Search:
         return [fx.SetTimer(name="settings-search", at=at)]
 
 
-# ---- the change ------------------------------------------------------------------------------------------------------
-
-
 WORD = "settings-engine:"  # begins the request of the note that tells all nodes to change it
 SURE_NS = 500 * MILLISECOND  # before the change: who is missed then may be ahead by a moment
 MEET_NS = 8 * SECOND
-TOLD_NS = CHANGE_AWAY_NS - SECOND  # then a node hears who is there, though not all are: before it would stop what it runs
+TOLD_NS = (
+    CHANGE_AWAY_NS - SECOND
+)  # then a node hears who is there, though not all are: before it would stop what it runs
 RETURN_NS = 4 * SECOND  # at least: all had met, and lose one before they have agreed
 LOOK_NS = 100 * MILLISECOND
 
@@ -251,7 +251,9 @@ class Switching:
                 out += self._begin(wanted, engine, now)
         trial = self._trial
         if trial is None:
-            is_behind = engine != self.engine and not is_edited  # this node ended when all had agreed, and before its file was written
+            is_behind = (
+                engine != self.engine and not is_edited
+            )  # this node ended when all had agreed, and before its file was written
             if is_behind and (self._search.is_new or not self._search.between):
                 self.engine = engine
                 out.append(fx.SwitchEngine(engine=engine, at=now, between=self._search.between))
@@ -296,10 +298,15 @@ class Switching:
             self.away_until, told_at = 0, now
             self.problem = say("refusals.engine-not-begun", nodes=names, former=trial.former)
         else:
-            if len(missing) in (0, len(self._cluster.configuration.nodes)):  # it has not left, or heard of no view since
+            if len(missing) in (
+                0,
+                len(self._cluster.configuration.nodes),
+            ):  # it has not left, or heard of no view since
                 self.problem = say("refusals.engine-not-met", engine=trial.engine, meet_ms=meet_ms, former=trial.former)
             else:
-                self.problem = say("refusals.engine-missed", nodes=names, engine=trial.engine, meet_ms=meet_ms, former=trial.former)
+                self.problem = say(
+                    "refusals.engine-missed", nodes=names, engine=trial.engine, meet_ms=meet_ms, former=trial.former
+                )
         told = fx.Report(severity="error", code="engine-back", fields={"problem": in_words(self.problem)})
         return [told, fx.SwitchEngine(engine=trial.former, at=now, meet_by=told_at, between=self._search.between)]
 

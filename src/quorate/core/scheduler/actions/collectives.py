@@ -65,7 +65,9 @@ def group_flags(group_rsc: Resource, action: Action, node: Node | None) -> int:
     for member in group_rsc.children:
         found = find_action(member, None, task, node)
         if found is not None:
-            member_flags = found.flags if member.kind is ResourceVariant.PRIMITIVE else action_flags(member, found, node)
+            member_flags = (
+                found.flags if member.kind is ResourceVariant.PRIMITIVE else action_flags(member, found, node)
+            )
             if flags & OPTIONAL and not member_flags & OPTIONAL:
                 flags &= ~OPTIONAL
                 action.flags &= ~OPTIONAL
@@ -80,13 +82,19 @@ def group_flags(group_rsc: Resource, action: Action, node: Node | None) -> int:
 def _collective_flags(instances: list[Resource], action: Action, node: Node | None) -> int:
     flags = OPTIONAL | RUNNABLE | PSEUDO
     # groups say themselves when all of them is done, primitives are done with what they do
-    task = _original_task(action) if not instances or instances[0].kind is ResourceVariant.PRIMITIVE else _announced(action)
+    task = (
+        _original_task(action)
+        if not instances or instances[0].kind is ResourceVariant.PRIMITIVE
+        else _announced(action)
+    )
     any_runnable = False
     for instance in instances:
         found = find_action(instance, None, task, node if instance.kind is ResourceVariant.PRIMITIVE else None)
         if found is None:
             continue
-        instance_flags = found.flags if instance.kind is ResourceVariant.PRIMITIVE else action_flags(instance, found, node)
+        instance_flags = (
+            found.flags if instance.kind is ResourceVariant.PRIMITIVE else action_flags(instance, found, node)
+        )
         if flags & OPTIONAL and not instance_flags & OPTIONAL:
             flags &= ~OPTIONAL
             action.flags &= ~OPTIONAL
@@ -117,7 +125,10 @@ def create_clone_actions(ws: WorkingSet, clone: Resource) -> None:
 
 
 def _create_instance_actions(
-    ws: WorkingSet, collective: Resource, instances: list[Resource], created: bool = False,
+    ws: WorkingSet,
+    collective: Resource,
+    instances: list[Resource],
+    created: bool = False,
 ) -> None:
     state = 0
     for instance in instances:
@@ -159,8 +170,9 @@ def _state(rsc: Resource) -> int:
 
 def _changes(rsc: Resource, task: str, flags: int) -> bool:
     """Whether anything in `rsc` is really promoted (or demoted)."""
-    return any(action.task == task and action.flags & flags and not action.flags & OPTIONAL for action in rsc.actions) or any(
-        _changes(child, task, flags) for child in rsc.children)
+    return any(
+        action.task == task and action.flags & flags and not action.flags & OPTIONAL for action in rsc.actions
+    ) or any(_changes(child, task, flags) for child in rsc.children)
 
 
 def _create_promotions(ws: WorkingSet, clone: Resource) -> None:
@@ -206,7 +218,6 @@ def bundle_flags(bundle: Resource, action: Action, node: Node | None) -> int:
     return _collective_flags(containers_of(bundle), action, node)
 
 
-# ---- interleaving ----------------------------------------------------------------------------------------------------
 # Interleaved ordering of two clones: each instance waits only for its neighbour on the same node.
 
 
@@ -215,7 +226,9 @@ class UpdatesRelations(Protocol):
 
     ws: WorkingSet
 
-    def apply(self, rsc: Resource, first: Action, then: Action, node: Node | None, flags: int, mask: int, kind: int) -> int: ...
+    def apply(
+        self, rsc: Resource, first: Action, then: Action, node: Node | None, flags: int, mask: int, kind: int
+    ) -> int: ...
     def push(self, action: Action) -> None: ...
 
 
@@ -230,7 +243,12 @@ def can_interleave(first: Action, then: Action) -> bool:
 
 
 def update_interleaved(
-    updater: UpdatesRelations, first: Action, then: Action, node: Node | None, mask: int, kind: int,
+    updater: UpdatesRelations,
+    first: Action,
+    then: Action,
+    node: Node | None,
+    mask: int,
+    kind: int,
 ) -> int:
     ws = updater.ws
     assert first.rsc is not None and then.rsc is not None

@@ -98,9 +98,6 @@ def _order_stops_before_shutdown(ws: WorkingSet, node: Node, shutdown: Action) -
         add_ordering(ws, rsc, None, action, None, None, shutdown, ORDERED | UNRUNNABLE_FIRST_BLOCKS)
 
 
-# ---- resources and fencing --------------------------------------------------------------------------------------
-
-
 def _order_vs_fence(ws: WorkingSet, fencing: Action) -> None:
     for rsc in ws.resources:
         _order_resource(ws, rsc, fencing)
@@ -132,7 +129,9 @@ def _is_known(rsc: Resource, node: Node) -> bool:
     if node.index in rsc.known_on:
         return True
     clone = rsc.parent
-    return clone is not None and clone.kind is ResourceVariant.CLONE and not clone.unique and node.index in clone.known_on
+    return (
+        clone is not None and clone.kind is ResourceVariant.CLONE and not clone.unique and node.index in clone.known_on
+    )
 
 
 def _stops(ws: WorkingSet, rsc: Resource, fencing: Action, target: Node) -> None:
@@ -157,9 +156,6 @@ def _stops(ws: WorkingSet, rsc: Resource, fencing: Action, target: Node) -> None
                 order(fencing, action, GUEST_ALLOWED | ORDERED)
 
 
-# ---- unfencing --------------------------------------------------------------------------------------------------
-
-
 def _is_unfenced(node: Node) -> bool:
     text = node.attributes.get("#node-unfenced")
     return text is not None and parse_score_integer(text) != 0
@@ -167,7 +163,13 @@ def _is_unfenced(node: Node) -> bool:
 
 def trigger_unfencing(ws: WorkingSet, rsc: Resource | None, node: Node, reason: str) -> None:
     """Have a node unfenced, if it is there. A change of `rsc` is a reason only if that is a fencing device."""
-    if ws.enable_unfencing and (rsc is None or rsc.is_fencing_device) and node.online and not node.unclean and not node.shutdown:
+    if (
+        ws.enable_unfencing
+        and (rsc is None or rsc.is_fencing_device)
+        and node.online
+        and not node.unclean
+        and not node.shutdown
+    ):
         fence_action(ws, node, "on", False, reason)
 
 
@@ -208,7 +210,6 @@ def _fence_guest(ws: WorkingSet, node: Node) -> None:
     _order_vs_fence(ws, fencing)
 
 
-# ---- restarts in place -----------------------------------------------------------------------------------------------
 # What comes back where it was need not wait until another node is fenced.
 # A lost node is fenced because it may still run what is started elsewhere. A service that was active on a healthy node, and of which the
 # lost node certainly has nothing, is no such case: its restart in place is free of the fencing. All that is unknown counts as "may run".

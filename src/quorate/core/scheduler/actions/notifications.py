@@ -21,7 +21,9 @@ class Notifier(msgspec.Struct, eq=False):
     pre_done: Action | None = None
     post: Action | None = None
     post_done: Action | None = None
-    entries: dict[str, list[tuple[str, str]]] = msgspec.field(default_factory=dict)  # state or task -> [(resource, node name)]
+    entries: dict[str, list[tuple[str, str]]] = msgspec.field(
+        default_factory=dict
+    )  # state or task -> [(resource, node name)]
     keys: dict[str, str] = msgspec.field(default_factory=dict)
     allowed: dict[int, int] | None = None
 
@@ -34,7 +36,9 @@ def _pseudo(ws: WorkingSet, rsc: Resource, action: Action, task: str, kind: str)
     return made
 
 
-def _notifier(ws: WorkingSet, rsc: Resource, task: str, action: Action | None, complete: Action | None) -> Notifier | None:
+def _notifier(
+    ws: WorkingSet, rsc: Resource, task: str, action: Action | None, complete: Action | None
+) -> Notifier | None:
     if not rsc.notify:
         return None
     found = Notifier(task)
@@ -66,7 +70,12 @@ def _notifier(ws: WorkingSet, rsc: Resource, task: str, action: Action | None, c
 
 
 def create_pseudo_operations(
-    ws: WorkingSet, clone: Resource, start: Action, started: Action, stop: Action, stopped: Action,
+    ws: WorkingSet,
+    clone: Resource,
+    start: Action,
+    started: Action,
+    stop: Action,
+    stopped: Action,
 ) -> None:
     info = clone.clone
     assert info is not None
@@ -78,7 +87,12 @@ def create_pseudo_operations(
 
 
 def create_promotion_operations(
-    ws: WorkingSet, clone: Resource, promote: Action, promoted: Action, demote: Action, demoted: Action,
+    ws: WorkingSet,
+    clone: Resource,
+    promote: Action,
+    promoted: Action,
+    demote: Action,
+    demoted: Action,
 ) -> None:
     info = clone.clone
     assert info is not None
@@ -95,9 +109,6 @@ def create_promotion_operations(
 def _order_notifiers(first: Notifier | None, then: Notifier | None) -> None:
     if first is not None and then is not None:
         order(first.post_done, then.pre, ORDERED)
-
-
-# ---- the notifications themselves -------------------------------------------------------------------------------
 
 
 def create_notifications(ws: WorkingSet, clone: Resource) -> None:
@@ -212,7 +223,12 @@ def _make_actions(ws: WorkingSet, rsc: Resource, notifier: Notifier) -> None:
 
 
 def _notify(
-    ws: WorkingSet, rsc: Resource, node: Node | None, cause: Action | None, done: Action | None, notifier: Notifier,
+    ws: WorkingSet,
+    rsc: Resource,
+    node: Node | None,
+    cause: Action | None,
+    done: Action | None,
+    notifier: Notifier,
 ) -> Action | None:
     if cause is None or done is None or node is None or not node.online or not cause.flags & RUNNABLE:
         return None

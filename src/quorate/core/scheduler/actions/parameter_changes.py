@@ -44,7 +44,11 @@ def check_history(ws: WorkingSet) -> None:
 
 
 def _check_resource(
-    ws: WorkingSet, rsc: Resource, node: Node, agent: tuple[str | None, ...], entries: list[Operation],
+    ws: WorkingSet,
+    rsc: Resource,
+    node: Node,
+    agent: tuple[str | None, ...],
+    entries: list[Operation],
 ) -> None:
     if rsc.removed:
         if (rsc.top.kind is not ResourceVariant.CLONE or rsc.top.unique) and not is_sought(ws, rsc, node):
@@ -87,7 +91,11 @@ def deferred_checks(ws: WorkingSet) -> None:
 
 
 def _agent_changed(
-    ws: WorkingSet, rsc: Resource, node: Node, agent: tuple[str | None, ...], active: bool,
+    ws: WorkingSet,
+    rsc: Resource,
+    node: Node,
+    agent: tuple[str | None, ...],
+    active: bool,
 ) -> bool:
     """Whether a resource's agent has changed; if so, an active resource is restarted. `agent` is class, provider and type in the
     history."""
@@ -163,7 +171,6 @@ def clear_removed_fail_counts(ws: WorkingSet) -> None:
                 add_ordering(ws, rsc, None, action, rsc, op_key(rsc.id, "stop"), None, ORDERED)
 
 
-# ---- cleanup ---------------------------------------------------------------------------------------------------------
 # Forgetting: history entries of removed resources.
 
 

@@ -60,16 +60,23 @@ def create_primitive_actions(ws: WorkingSet, rsc: Resource) -> None:
     for node in rsc.dangling:
         _abort_dangling(ws, rsc, node)
     moving = migrates = need_stop = need_promote = False
-    if current is not None and rsc.assigned is not None and current is not rsc.assigned and (
-        rsc.next_role >= Role.STARTED
+    if (
+        current is not None
+        and rsc.assigned is not None
+        and current is not rsc.assigned
+        and (rsc.next_role >= Role.STARTED)
     ):
         moving = True
         migrates = _can_migrate(ws, rsc, current)
         need_stop = True
     multiply = False
     if (
-        rsc.partial_source is not None and rsc.partial_target is not None and migrates and active == 2
-        and current is rsc.partial_source and rsc.assigned is rsc.partial_target
+        rsc.partial_source is not None
+        and rsc.partial_target is not None
+        and migrates
+        and active == 2
+        and current is rsc.partial_source
+        and rsc.assigned is rsc.partial_target
     ):
         pass
     elif rsc.partial_source is not None or rsc.partial_target is not None:
@@ -135,8 +142,12 @@ def _restart(ws: WorkingSet, rsc: Resource, current: Node | None, need_stop: boo
 
 def _expected_here(rsc: Resource, node: Node | None) -> bool:
     """multiple-active=stop_unexpected leaves the instance on the right node alone."""
-    return rsc.stop_unexpected and rsc.next_role > Role.STOPPED and rsc.assigned is not None and rsc.assigned is node and (
-        rsc.restarting
+    return (
+        rsc.stop_unexpected
+        and rsc.next_role > Role.STOPPED
+        and rsc.assigned is not None
+        and rsc.assigned is node
+        and (rsc.restarting)
     )
 
 
@@ -197,7 +208,6 @@ def _demote(ws: WorkingSet, rsc: Resource, optional: bool) -> None:
             demote_action(ws, rsc, current, optional)
 
 
-# ---- live migration --------------------------------------------------------------------------------------------------
 # Live migration: stop and start give way to migrate_to and migrate_from.
 
 

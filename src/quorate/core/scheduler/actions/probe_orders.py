@@ -37,9 +37,12 @@ def _doubt_stops_nobody(ws: WorkingSet, doubted: set[tuple[int, str]]) -> None:
     probes = [
         action
         for action in ws.actions
-        if action.task == "monitor" and action.node is not None and action.rsc is not None
-        and not action.flags & OPTIONAL and (action.node.index, _name_in_histories(action.rsc)) in doubted
-    ]  # fmt: skip
+        if action.task == "monitor"
+        and action.node is not None
+        and action.rsc is not None
+        and not action.flags & OPTIONAL
+        and (action.node.index, _name_in_histories(action.rsc)) in doubted
+    ]
     if not probes:
         return
     needing: dict[int, list[tuple[Resource, bool]]] = {}  # by what they need; whether on other nodes, too
@@ -48,7 +51,13 @@ def _doubt_stops_nobody(ws: WorkingSet, doubted: set[tuple[int, str]]) -> None:
             needing.setdefault(colocation.primary.index, []).append((colocation.dependent, False))
     for ordering in ws.orderings:
         first, then, key = ordering.first_rsc, ordering.then_rsc, ordering.then_key
-        if first is not None and then is not None and then.top is not first.top and key and key.endswith(("_start_0", "_promote_0")):
+        if (
+            first is not None
+            and then is not None
+            and then.top is not first.top
+            and key
+            and key.endswith(("_start_0", "_promote_0"))
+        ):
             is_anywhere = first.top.kind is not ResourceVariant.CLONE
             needing.setdefault(first.index, []).append((then, is_anywhere))
     for probe_action in probes:
@@ -68,7 +77,11 @@ def _all_needing(needing: dict[int, list[tuple[Resource, bool]]], rsc: Resource)
         while holder is not None and holder.index not in seen:
             seen.add(holder.index)
             for dependent, is_anywhere in needing.get(holder.index, ()):
-                group = dependent.parent if dependent.parent is not None and dependent.parent.kind is ResourceVariant.GROUP else dependent
+                group = (
+                    dependent.parent
+                    if dependent.parent is not None and dependent.parent.kind is ResourceVariant.GROUP
+                    else dependent
+                )
                 if (group.index, is_anywhere) in told:
                     continue
                 told.add((group.index, is_anywhere))
@@ -100,8 +113,12 @@ def _demotions_before(stop: Action) -> list[Action]:
 def _awaited(probe_action: Action) -> set[int]:
     """What ends before the connection to the probe's node begins anew, if it does."""
     connection = probe_action.node.remote_resource if probe_action.node is not None else None
-    holders = [each for each in (connection, connection.container if connection is not None else None) if each is not None]
-    work = [stop for each in holders for stop in find_actions(each, op_key(each.id, "stop")) if not stop.flags & OPTIONAL]
+    holders = [
+        each for each in (connection, connection.container if connection is not None else None) if each is not None
+    ]
+    work = [
+        stop for each in holders for stop in find_actions(each, op_key(each.id, "stop")) if not stop.flags & OPTIONAL
+    ]
     seen: set[int] = set()
     while work:
         action = work.pop()
@@ -218,8 +235,12 @@ def _restarted(ws: WorkingSet, probed: Resource, start: Action, seen: set[int]) 
             if not relation.flags & FIRST_IMPLIES_THEN:
                 other = relation.action.rsc
                 if (
-                    rsc is None or rsc.kind is ResourceVariant.PRIMITIVE or probed.parent is rsc or other is None
-                    or other.kind > ResourceVariant.GROUP or other.parent is not rsc
+                    rsc is None
+                    or rsc.kind is ResourceVariant.PRIMITIVE
+                    or probed.parent is rsc
+                    or other is None
+                    or other.kind > ResourceVariant.GROUP
+                    or other.parent is not rsc
                 ):
                     continue
                 if rsc.kind > ResourceVariant.GROUP and interleave and (compatible is None or compatible is not other):

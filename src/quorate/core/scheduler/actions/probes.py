@@ -142,8 +142,16 @@ def probe_primitive(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
         elif top.kind is ResourceVariant.CLONE:  # more of it must not start while that node may hold one
             for instance in top.children:
                 if not _any_running(instance):
-                    add_ordering(ws, rsc, None, action, instance, op_key(instance.id, "start"), None,
-                                    ORDERED | UNRUNNABLE_FIRST_BLOCKS)
+                    add_ordering(
+                        ws,
+                        rsc,
+                        None,
+                        action,
+                        instance,
+                        op_key(instance.id, "start"),
+                        None,
+                        ORDERED | UNRUNNABLE_FIRST_BLOCKS,
+                    )
     add_ordering(ws, rsc, None, action, top, op_key(top.id, "start"), None, flags)
     if top.promotable and is_ours(ws):  # where nothing is to be started, no start stands between the two
         blocks = ORDERED if action.runnable else ORDERED | UNRUNNABLE_FIRST_BLOCKS
@@ -171,13 +179,30 @@ def probe_bundle(ws: WorkingSet, bundle: Resource, node: Node) -> bool:
             if info.replicas_per_host == 1:
                 for other in info.replicas:
                     if other is not replica:
-                        add_ordering(ws, replica.container, op_key(replica.container.id, "monitor"), None,
-                                        other.container, op_key(other.container.id, "start"), None,
-                                        ORDERED | IF_ON_SAME_NODE)
+                        add_ordering(
+                            ws,
+                            replica.container,
+                            op_key(replica.container.id, "monitor"),
+                            None,
+                            other.container,
+                            op_key(other.container.id, "start"),
+                            None,
+                            ORDERED | IF_ON_SAME_NODE,
+                        )
         if replica.remote is not None and probe(ws, replica.remote, node):
             made = True
             found = find_action(replica.remote, op_key(replica.remote.id, "monitor"), None, node)
-            if found is not None and not info.has_our_daemon:  # our probe calls nobody, and stops may have to wait for it
-                add_ordering(ws, replica.container, op_key(replica.container.id, "start"), None, replica.remote, None,
-                                found, NESTED_REMOTE_PROBE)
+            if (
+                found is not None and not info.has_our_daemon
+            ):  # our probe calls nobody, and stops may have to wait for it
+                add_ordering(
+                    ws,
+                    replica.container,
+                    op_key(replica.container.id, "start"),
+                    None,
+                    replica.remote,
+                    None,
+                    found,
+                    NESTED_REMOTE_PROBE,
+                )
     return made

@@ -10,8 +10,20 @@ from ..working_set import Action, Node, Resource, Role, WorkingSet
 from ..working_set.actions import change_task, op_key, order
 from ..working_set.terms import FIRST_IMPLIES_THEN, OPTIONAL, ORDERED, RESCHEDULE, RUNNABLE, UNRUNNABLE_FIRST_BLOCKS
 
-_NOT_RECURRING = ("start", "stop", "promote", "demote", "delete", "reload", "reload-agent", "notify", "migrate_to",
-                  "migrate_from", "cancel", "notified")
+_NOT_RECURRING = (
+    "start",
+    "stop",
+    "promote",
+    "demote",
+    "delete",
+    "reload",
+    "reload-agent",
+    "notify",
+    "migrate_to",
+    "migrate_from",
+    "cancel",
+    "notified",
+)
 
 
 class _Recurring:
@@ -30,7 +42,12 @@ def _configured(ws: WorkingSet, rsc: Resource) -> list[_Recurring]:
         if interval == 0 or name is None:
             continue
         if places.count((name, interval)) > 1:
-            ws.warn("op-twice", say("warnings.op-twice", operation=name, interval_ms=interval, resource=rsc.id), rsc.id, "error")
+            ws.warn(
+                "op-twice",
+                say("warnings.op-twice", operation=name, interval_ms=interval, resource=rsc.id),
+                rsc.id,
+                "error",
+            )
             continue
         if name in _NOT_RECURRING:
             ws.warn("op-recurring", say("warnings.op-recurring", operation=name, resource=rsc.id), rsc.id)
@@ -38,7 +55,9 @@ def _configured(ws: WorkingSet, rsc: Resource) -> list[_Recurring]:
         if not op.enabled:
             continue
         if op.role is Role.UNKNOWN and op.xml.get("role") is not None:
-            ws.warn("role", say("warnings.operation-role", name=str(op.xml.get("id")), role=str(op.xml.get("role"))), rsc.id)
+            ws.warn(
+                "role", say("warnings.operation-role", name=str(op.xml.get("id")), role=str(op.xml.get("role"))), rsc.id
+            )
             continue
         found.append(_Recurring(rsc, name, interval, op.role))
     return found

@@ -42,8 +42,11 @@ def connection_state(node: Node) -> RemoteState:
             return RemoteState.FAILED
         if not rsc.failed:
             return RemoteState.STOPPED
-        if rsc.next_role is Role.STOPPED and rsc.remote_reconnect_ms and node.remote_was_fenced and (
-            node.attributes.get("shutdown", "0") in ("", "0")
+        if (
+            rsc.next_role is Role.STOPPED
+            and rsc.remote_reconnect_ms
+            and node.remote_was_fenced
+            and (node.attributes.get("shutdown", "0") in ("", "0"))
         ):
             return RemoteState.UNKNOWN
         return RemoteState.FAILED
@@ -59,7 +62,16 @@ def connection_state(node: Node) -> RemoteState:
 def _start_then(ws: WorkingSet, first: Resource, then: Action, extra: int) -> None:
     # An unmanaged connection that is up has no start to wait for, even if this partition may start nothing.
     stays = not first.managed and first.assigned in first.running_on and is_ours(ws)
-    add_ordering(ws, first, op_key(first.id, "start"), None, then.rsc, None, then, extra | (ORDERED if stays else UNRUNNABLE_FIRST_BLOCKS))
+    add_ordering(
+        ws,
+        first,
+        op_key(first.id, "start"),
+        None,
+        then.rsc,
+        None,
+        then,
+        extra | (ORDERED if stays else UNRUNNABLE_FIRST_BLOCKS),
+    )
 
 
 def _then_stop(ws: WorkingSet, first: Action, then: Resource, extra: int) -> None:
@@ -141,8 +153,6 @@ def _on_remote(ws: WorkingSet, action: Action, node: Node, remote: Resource) -> 
             _start_then(ws, remote, action, 0)
 
 
-# ---- in the graph ----------------------------------------------------------------------------------------------------
-
 _BEFORE_MOVE = ("stop", "demote", "migrate_to", "migrate_from", "cancel")
 
 
@@ -161,7 +171,9 @@ def router_node(ws: WorkingSet, action: Action) -> Node | None:
     task = action.task
     if task == "notify":
         task = action.meta.get("notify_operation", task)
-    is_arriving = rsc.container is None and rsc.partial_target is not None  # a half migrated connection is used at its target
+    is_arriving = (
+        rsc.container is None and rsc.partial_target is not None
+    )  # a half migrated connection is used at its target
     if task in _BEFORE_MOVE and not is_arriving:
         return began
     return ended
@@ -174,8 +186,11 @@ def downed_by(ws: WorkingSet, action: Action) -> tuple[str, ...]:
         return ()
     found = [node.id]
     for other in ws.ordered_nodes:
-        if other.is_guest and other.remote_resource is not None and other.remote_resource.container is not None and (
-            node in other.remote_resource.container.running_on
+        if (
+            other.is_guest
+            and other.remote_resource is not None
+            and other.remote_resource.container is not None
+            and (node in other.remote_resource.container.running_on)
         ):
             found.append(other.id)
     return tuple(found)

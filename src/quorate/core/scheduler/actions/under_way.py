@@ -16,9 +16,6 @@ if TYPE_CHECKING:
     from quorate.model.graph import Graph
 
 
-# ---- the second look --------------------------------------------------------------------------------------------
-
-
 def lasting(ws: WorkingSet) -> frozenset[Place]:
     """What is being brought to life and stays where it is by this plan."""
     return frozenset(
@@ -75,7 +72,9 @@ def _leave(rsc: Resource, node: Node) -> None:
     rsc.running_on.remove(node)
     node.running.remove(rsc)
     holder = rsc.parent
-    while holder is not None and node in holder.running_on and not any(node in one.running_on for one in holder.children):
+    while (
+        holder is not None and node in holder.running_on and not any(node in one.running_on for one in holder.children)
+    ):
         holder.running_on.remove(node)
         holder = holder.parent
 
@@ -83,9 +82,6 @@ def _leave(rsc: Resource, node: Node) -> None:
 def is_ending(ws: WorkingSet, rsc: Resource, task: str) -> bool:
     """Whether a stop (a demotion) of the resource is under way where it is."""
     return any(begun.rsc is rsc and begun.op.task == task and begun.node in rsc.running_on for begun in all_begun(ws))
-
-
-# ---- the plan ---------------------------------------------------------------------------------------------------
 
 
 def adopt(ws: WorkingSet) -> None:

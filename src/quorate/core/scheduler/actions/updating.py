@@ -198,8 +198,11 @@ class RelationUpdater:
         if then.rsc is not None and then.rsc.kind is ResourceVariant.GROUP and then.task == "start":
             places = assigned_nodes(then.rsc)
             then_node = places[0] if places else None
-        if relation.flags & IF_ON_SAME_NODE and first_node is not None and then_node is not None and (
-            first_node is not then_node
+        if (
+            relation.flags & IF_ON_SAME_NODE
+            and first_node is not None
+            and then_node is not None
+            and (first_node is not then_node)
         ):
             relation.flags = 0
         if not relation.flags:
@@ -209,9 +212,13 @@ class RelationUpdater:
             if first.task in ("reload", "reload-agent"):
                 first.rsc.reload = False
         original = first
-        if first.rsc is not None and then.rsc is not None and first.rsc is not then.rsc and (
-            not is_within(then.rsc, first.rsc)
-        ) and first.rsc.kind is not ResourceVariant.PRIMITIVE:
+        if (
+            first.rsc is not None
+            and then.rsc is not None
+            and first.rsc is not then.rsc
+            and (not is_within(then.rsc, first.rsc))
+            and first.rsc.kind is not ResourceVariant.PRIMITIVE
+        ):
             expanded = find_action(first.rsc, completion_key(first.key, first.rsc), None, None)
             if expanded is not None:
                 first = expanded
@@ -294,9 +301,13 @@ class RelationUpdater:
         if flags & THEN_IMPLIES_FIRST_GRAPHED and not then_flags & OPTIONAL:
             first.flags |= ALWAYS_IN_GRAPH
         if (
-            flags & (FIRST_IMPLIES_THEN | THEN_IMPLIES_FIRST | INTERMEDIATE_STOP) and first.rsc is not None
-            and first.task == "stop" and not first.rsc.managed and first.rsc.blocked
-            and not first.flags & RUNNABLE and then.flags & RUNNABLE
+            flags & (FIRST_IMPLIES_THEN | THEN_IMPLIES_FIRST | INTERMEDIATE_STOP)
+            and first.rsc is not None
+            and first.task == "stop"
+            and not first.rsc.managed
+            and first.rsc.blocked
+            and not first.flags & RUNNABLE
+            and then.flags & RUNNABLE
         ):
             then.flags &= ~RUNNABLE
             changed |= THEN_CHANGED
@@ -304,7 +315,9 @@ class RelationUpdater:
 
     # -- by variant
 
-    def apply(self, rsc: Resource, first: Action, then: Action, node: Node | None, flags: int, mask: int, kind: int) -> int:
+    def apply(
+        self, rsc: Resource, first: Action, then: Action, node: Node | None, flags: int, mask: int, kind: int
+    ) -> int:
         """Let the relation `kind` work on `first` and `then` on behalf of `rsc`."""
         if rsc.kind is ResourceVariant.PRIMITIVE:
             return self.plain(first, then, flags, mask, kind)
@@ -349,8 +362,11 @@ class RelationUpdater:
                 _lose(first, OPTIONAL, then)
             if flags & MIGRATABLE and not then.flags & MIGRATABLE:
                 _lose(first, MIGRATABLE, then)
-        if kind & PROMOTED_THEN_IMPLIES_FIRST and mask & OPTIONAL and not then.flags & OPTIONAL and (
-            then.rsc is not None and then.rsc.role is Role.PROMOTED
+        if (
+            kind & PROMOTED_THEN_IMPLIES_FIRST
+            and mask & OPTIONAL
+            and not then.flags & OPTIONAL
+            and (then.rsc is not None and then.rsc.role is Role.PROMOTED)
         ):
             _lose(first, OPTIONAL, then)
             if not then.flags & MIGRATABLE:
@@ -367,7 +383,10 @@ class RelationUpdater:
             _lose(then, RUNNABLE, first)
             then.flags &= ~MIGRATABLE
         if (
-            kind & FIRST_IMPLIES_THEN and mask & OPTIONAL and not flags & OPTIONAL and then.flags & OPTIONAL
+            kind & FIRST_IMPLIES_THEN
+            and mask & OPTIONAL
+            and not flags & OPTIONAL
+            and then.flags & OPTIONAL
             and not first.flags & MIGRATABLE
         ):
             _lose(then, OPTIONAL, first)
@@ -423,8 +442,11 @@ def _asymmetric(first: Action, then: Action) -> None:
         role = current_role(rsc)
         if role is Role.STOPPED and then.task == "stop":
             return
-        if role >= Role.STARTED and then.task == "start" and rsc.assigned is not None and (
-            len(rsc.running_on) == 1 and rsc.running_on[0] is rsc.assigned
+        if (
+            role >= Role.STARTED
+            and then.task == "start"
+            and rsc.assigned is not None
+            and (len(rsc.running_on) == 1 and rsc.running_on[0] is rsc.assigned)
         ):
             return
     _lose(then, OPTIONAL, first)

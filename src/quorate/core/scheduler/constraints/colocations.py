@@ -31,18 +31,36 @@ def sort_with_this(found: list[Colocation]) -> list[Colocation]:
 
 
 def add_colocation(
-    ws: WorkingSet, identifier: str, dependent: Resource, primary: Resource, score: int,
-    dependent_role: Role = Role.UNKNOWN, primary_role: Role = Role.UNKNOWN, attribute: str | None = None,
-    influence: bool = True, explicit: bool = False,
+    ws: WorkingSet,
+    identifier: str,
+    dependent: Resource,
+    primary: Resource,
+    score: int,
+    dependent_role: Role = Role.UNKNOWN,
+    primary_role: Role = Role.UNKNOWN,
+    attribute: str | None = None,
+    influence: bool = True,
+    explicit: bool = False,
 ) -> None:
     if explicit and dependent is primary:
-        ws.warn("colocation-loop", say("warnings.constraint-itself", kind="colocation", name=identifier, resource=dependent.id), identifier)
+        ws.warn(
+            "colocation-loop",
+            say("warnings.constraint-itself", kind="colocation", name=identifier, resource=dependent.id),
+            identifier,
+        )
     if score == 0 or dependent is primary:
         return
     constraint = Colocation(
-        identifier, dependent, primary, score,
+        identifier,
+        dependent,
+        primary,
+        score,
         Role.UNKNOWN if dependent_role is Role.STARTED else dependent_role,
-        Role.UNKNOWN if primary_role is Role.STARTED else primary_role, attribute or "#uname", influence, explicit)
+        Role.UNKNOWN if primary_role is Role.STARTED else primary_role,
+        attribute or "#uname",
+        influence,
+        explicit,
+    )
     ws.colocations.append(constraint)
     dependent.this_with.append(constraint)
     primary.with_this.append(constraint)
@@ -64,9 +82,6 @@ def _keep_apart(ws: WorkingSet, first: Resource, first_role: Role, then: Resourc
             order_tasks(ws, first, one, then, two, IF_REQUIRED_ON_SAME_NODE)
 
 
-# ---- unpacking --------------------------------------------------------------------------------------------------
-
-
 def _influence(element: etree._Element, dependent: Resource) -> bool:
     text = element.get("influence")
     return dependent.critical if text is None else is_true(text, True)
@@ -77,7 +92,12 @@ def unpack_colocation(ws: WorkingSet, element: etree._Element) -> None:
     members = resource_sets(ws, element)
     score = parse_score(element.get("score"), 0)
     if score is None:
-        ws.warn("score", say("warnings.constraint-score", kind="colocation", name=place, score=str(element.get("score"))), place, "error")
+        ws.warn(
+            "score",
+            say("warnings.constraint-score", kind="colocation", name=place, score=str(element.get("score"))),
+            place,
+            "error",
+        )
         return
     if members:
         previous: etree._Element | None = None
@@ -112,8 +132,18 @@ def _single(ws: WorkingSet, element: etree._Element, one: str, two: str, score: 
     primary_role = constraint_role(ws, element.get("with-rsc-role"), place)
     if is_true(element.get("symmetrical")):
         ws.warn("colocation-symmetrical", say("warnings.colocation-symmetrical", name=place), place)
-    add_colocation(ws, place, dependent, primary, score, dependent_role, primary_role, element.get("node-attribute"),
-                   _influence(element, dependent), True)
+    add_colocation(
+        ws,
+        place,
+        dependent,
+        primary,
+        score,
+        dependent_role,
+        primary_role,
+        element.get("node-attribute"),
+        _influence(element, dependent),
+        True,
+    )
 
 
 def _set_score(members: etree._Element, score: int) -> int:
@@ -143,7 +173,11 @@ def _within_set(ws: WorkingSet, members: etree._Element, element: etree._Element
 
 
 def _between_sets(
-    ws: WorkingSet, first: etree._Element, second: etree._Element, element: etree._Element, score: int,
+    ws: WorkingSet,
+    first: etree._Element,
+    second: etree._Element,
+    element: etree._Element,
+    score: int,
 ) -> None:
     """The first listed set depends on the second."""
     place = element.get("id") or ""
@@ -159,11 +193,18 @@ def _between_sets(
         primaries = primaries[-1:]
     for dependent in dependents:
         for primary in primaries:
-            add_colocation(ws, place, dependent, primary, score, dependent_role, primary_role, None,
-                           _influence(element, dependent), True)
-
-
-# ---- who is colocated -------------------------------------------------------------------------------------------
+            add_colocation(
+                ws,
+                place,
+                dependent,
+                primary,
+                score,
+                dependent_role,
+                primary_role,
+                None,
+                _influence(element, dependent),
+                True,
+            )
 
 
 def this_with(rsc: Resource) -> list[Colocation]:
@@ -250,8 +291,11 @@ def has_influence(constraint: Colocation, rsc: Resource | None = None) -> bool:
     """Whether the dependent's wishes count for the primary's place."""
     subject = constraint.primary if rsc is None else rsc
     if (
-        constraint.dependent.is_remote_connection and constraint.dependent.container is not None
-        and constraint.dependent.is_bundled and not subject.failed and len(subject.running_on) == 1
+        constraint.dependent.is_remote_connection
+        and constraint.dependent.container is not None
+        and constraint.dependent.is_bundled
+        and not subject.failed
+        and len(subject.running_on) == 1
     ):
         return False
     return constraint.influence or not subject.running_on

@@ -63,5 +63,7 @@ def _locked(ws: WorkingSet) -> set[int]:
         waiting += dependents.get(rsc.index, ())
         group = rsc.parent
         if group is not None and group.kind is ResourceVariant.GROUP and is_ordered(group) and is_colocated(group):
-            waiting += dependents.get(group.index, ())  # the group is complete only once this member runs, and is where it is
+            waiting += dependents.get(
+                group.index, ()
+            )  # the group is complete only once this member runs, and is where it is
     return found

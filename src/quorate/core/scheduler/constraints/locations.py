@@ -36,7 +36,12 @@ def unpack_location(ws: WorkingSet, element: etree._Element) -> None:
         try:
             expression = compiled(pattern[1:] if invert else pattern)
         except PatternError as error:
-            ws.warn("location-pattern", say("warnings.location-pattern", name=place, pattern=pattern, error=error.said), place, "error")
+            ws.warn(
+                "location-pattern",
+                say("warnings.location-pattern", name=place, pattern=pattern, error=error.said),
+                place,
+                "error",
+            )
             return
         for rsc in list(ws.resources):
             match = expression.search(rsc.id)
@@ -57,7 +62,9 @@ def unpack_trials(ws: WorkingSet) -> None:
     for name, node in update_marks.preferred(ws.cib):
         rsc = find_resource(ws, name)
         if rsc is not None and node in ws.node_by_name:
-            element = ws.cib.makeelement("rsc_location", id=update_marks.PLACE, node=node, score=str(update_marks.SCORE))
+            element = ws.cib.makeelement(
+                "rsc_location", id=update_marks.PLACE, node=node, score=str(update_marks.SCORE)
+            )
             unpack_single(ws, element, rsc, None, None)
 
 
@@ -82,7 +89,11 @@ def _discovery(ws: WorkingSet, element: etree._Element) -> Discovery:
 
 
 def unpack_single(
-    ws: WorkingSet, element: etree._Element, rsc: Resource, role_text: str | None, match: Match | None,
+    ws: WorkingSet,
+    element: etree._Element,
+    rsc: Resource,
+    role_text: str | None,
+    match: Match | None,
     set_score: str | None = None,
 ) -> None:
     place = element.get("id") or ""
@@ -96,7 +107,9 @@ def unpack_single(
             ws.warn("constraint-node", say("warnings.constraint-node", name=place, node=node_name), place)
             return
         if score is None:
-            ws.warn("score", say("warnings.constraint-score", kind="location", name=place, score=score_text), place, "error")
+            ws.warn(
+                "score", say("warnings.constraint-score", kind="location", name=place, score=score_text), place, "error"
+            )
             return
         location = add_location(ws, place, rsc, discovery)
         location.scores[node.index] = score
@@ -117,7 +130,12 @@ def _role(ws: WorkingSet, text: str | None, place: str) -> Role:
 
 
 def _rule_location(
-    ws: WorkingSet, place: str, rsc: Resource, rule: etree._Element, discovery: Discovery, match: Match | None,
+    ws: WorkingSet,
+    place: str,
+    rsc: Resource,
+    rule: etree._Element,
+    discovery: Discovery,
+    match: Match | None,
 ) -> None:
     location = add_location(ws, place, rsc, discovery)
     location.role = _role(ws, rule.get("role"), place)
@@ -125,9 +143,14 @@ def _rule_location(
     fixed = parse_score(rule.get("score"), 0)
     for node in ws.nodes:
         given = RuleInput(
-            now=ws.now, node_attributes=node.attributes, match=match, meta=rsc.meta,
-            parameters=parameters(ws, rsc, node), resource_class=rsc.agent_class or None,
-            resource_provider=rsc.agent_provider, resource_type=rsc.agent_type or None,
+            now=ws.now,
+            node_attributes=node.attributes,
+            match=match,
+            meta=rsc.meta,
+            parameters=parameters(ws, rsc, node),
+            resource_class=rsc.agent_class or None,
+            resource_provider=rsc.agent_provider,
+            resource_type=rsc.agent_type or None,
         )
         holds = evaluate_rule(rule, given)
         if given.problems:  # a condition that cannot be read does not hold, as in Pacemaker: a ban then bans nobody

@@ -21,21 +21,39 @@ Edge = tuple[str, str, str]  # from, to, constraint
 def check_loops(ws: WorkingSet) -> None:
     mandatory = FIRST_IMPLIES_THEN | UNRUNNABLE_FIRST_BLOCKS
     orders = [
-        (ordering.first_key, ordering.then_key, ordering.constraint) for ordering in ws.orderings
-        if ordering.constraint is not None and ordering.flags & mandatory and ordering.first_key is not None
-        and ordering.then_key is not None and ordering.then_key.endswith(_FORWARD) and ordering.first_key.endswith(_FORWARD)]
+        (ordering.first_key, ordering.then_key, ordering.constraint)
+        for ordering in ws.orderings
+        if ordering.constraint is not None
+        and ordering.flags & mandatory
+        and ordering.first_key is not None
+        and ordering.then_key is not None
+        and ordering.then_key.endswith(_FORWARD)
+        and ordering.first_key.endswith(_FORWARD)
+    ]
     _tell(ws, "order-loop", "order", "warnings.order-loop", orders)
-    together = [(one.dependent.id, one.primary.id, one.id) for one in ws.colocations
-                if one.explicit and one.score >= INFINITY and one.dependent_role is one.primary_role]
+    together = [
+        (one.dependent.id, one.primary.id, one.id)
+        for one in ws.colocations
+        if one.explicit and one.score >= INFINITY and one.dependent_role is one.primary_role
+    ]
     _tell(ws, "colocation-loop", "colocation", "warnings.colocation-loop", together)
-    apart = {frozenset((one.dependent.id, one.primary.id)): one for one in ws.colocations
-             if one.explicit and one.score <= -INFINITY and one.dependent_role is one.primary_role}
+    apart = {
+        frozenset((one.dependent.id, one.primary.id)): one
+        for one in ws.colocations
+        if one.explicit and one.score <= -INFINITY and one.dependent_role is one.primary_role
+    }
     for dependent, primary, identifier in together:
         against = apart.get(frozenset((dependent, primary)))
         if against is not None:
             ws.warn(
                 "colocation-contradiction",
-                say("warnings.colocation-contradiction", one=identifier, other=against.id, dependent=dependent, primary=primary),
+                say(
+                    "warnings.colocation-contradiction",
+                    one=identifier,
+                    other=against.id,
+                    dependent=dependent,
+                    primary=primary,
+                ),
                 identifier,
                 "error",
             )

@@ -31,8 +31,11 @@ def new_action(ws: WorkingSet, rsc: Resource, key: str, task: str, node: Node | 
         action.meta = dict(action.settings.meta)
         if action.settings.extra:
             action.extra = dict(action.settings.extra)
-    if node is not None and not rsc.managed and not action.flags & PSEUDO and (
-        "interval" not in action.meta and (rsc.id, task) not in ws.extra.get("awaited", ())
+    if (
+        node is not None
+        and not rsc.managed
+        and not action.flags & PSEUDO
+        and ("interval" not in action.meta and (rsc.id, task) not in ws.extra.get("awaited", ()))
     ):
         action.flags |= OPTIONAL  # what is not managed is at most monitored, and awaited if it is under way
     elif not optional:
@@ -61,7 +64,11 @@ def lower_start_right(ws: WorkingSet, rsc: Resource, task: str) -> str:
 
     The connection to a remote node always needs the usual one: its former host may still be starting services there."""
     written = rsc.meta.get("requires", "").lower() if task in ("start", "promote", "migrate_from") else ""
-    return written if written in (start_rights.QUORUM, start_rights.NOTHING) and not rsc.is_remote_connection and is_ours(ws) else ""
+    return (
+        written
+        if written in (start_rights.QUORUM, start_rights.NOTHING) and not rsc.is_remote_connection and is_ours(ws)
+        else ""
+    )
 
 
 def _update_runnable(ws: WorkingSet, action: Action, rsc: Resource) -> None:

@@ -31,13 +31,28 @@ from .references import find_resource, names_of_side, resource_sets, set_resourc
 if TYPE_CHECKING:
     from lxml import etree
 
-INVERSE = {"start": "stop", "stop": "start", "promote": "demote", "demote": "promote",
-           "running": "stopped", "stopped": "running", "promoted": "demoted", "demoted": "promoted"}
+INVERSE = {
+    "start": "stop",
+    "stop": "start",
+    "promote": "demote",
+    "demote": "promote",
+    "running": "stopped",
+    "stopped": "running",
+    "promoted": "demoted",
+    "demoted": "promoted",
+}
 
 
 def add_ordering(
-    ws: WorkingSet, first_rsc: Resource | None, first_key: str | None, first: Action | None,
-    then_rsc: Resource | None, then_key: str | None, then: Action | None, flags: int, constraint: str | None = None,
+    ws: WorkingSet,
+    first_rsc: Resource | None,
+    first_key: str | None,
+    first: Action | None,
+    then_rsc: Resource | None,
+    then_key: str | None,
+    then: Action | None,
+    flags: int,
+    constraint: str | None = None,
 ) -> None:
     if first is None and first_rsc is None or then is None and then_rsc is None:
         return
@@ -46,8 +61,17 @@ def add_ordering(
     if then_rsc is None and then is not None:
         then_rsc = then.rsc
     ws.orderings.append(
-        Ordering(first_rsc, first_key or (first.key if first is not None else None), first, then_rsc,
-                 then_key or (then.key if then is not None else None), then, flags, constraint))
+        Ordering(
+            first_rsc,
+            first_key or (first.key if first is not None else None),
+            first,
+            then_rsc,
+            then_key or (then.key if then is not None else None),
+            then,
+            flags,
+            constraint,
+        )
+    )
     if first_rsc is not None and then_rsc is not None and (first_rsc.migratable or then_rsc.migratable):
         _order_migrations(ws, ws.orderings[-1])
 
@@ -78,10 +102,17 @@ def _order_migrations(ws: WorkingSet, ordering: Ordering) -> None:
 
 
 def order_tasks(
-    ws: WorkingSet, first: Resource, first_task: str, then: Resource, then_task: str, flags: int,
+    ws: WorkingSet,
+    first: Resource,
+    first_task: str,
+    then: Resource,
+    then_task: str,
+    flags: int,
     constraint: str | None = None,
 ) -> None:
-    add_ordering(ws, first, op_key(first.id, first_task), None, then, op_key(then.id, then_task), None, flags, constraint)
+    add_ordering(
+        ws, first, op_key(first.id, first_task), None, then, op_key(then.id, then_task), None, flags, constraint
+    )
 
 
 def order_starts(ws: WorkingSet, first: Resource, then: Resource, flags: int) -> None:
@@ -91,8 +122,6 @@ def order_starts(ws: WorkingSet, first: Resource, then: Resource, flags: int) ->
 def order_stops(ws: WorkingSet, first: Resource, then: Resource, flags: int) -> None:
     order_tasks(ws, first, "stop", then, "stop", flags)
 
-
-# ---- unpacking --------------------------------------------------------------------------------------------------
 
 OPTIONAL, MANDATORY, SERIAL = "optional", "mandatory", "serialize"
 
@@ -108,7 +137,9 @@ def _kind(ws: WorkingSet, element: etree._Element) -> str:
     folded = text.lower()
     if folded in (OPTIONAL, MANDATORY, SERIAL):
         return folded
-    ws.warn("order-kind", say("warnings.order-kind", name=str(element.get("id")), kind=text), element.get("id"), "error")
+    ws.warn(
+        "order-kind", say("warnings.order-kind", name=str(element.get("id")), kind=text), element.get("id"), "error"
+    )
     return MANDATORY
 
 
@@ -156,7 +187,11 @@ def _instance_number(ws: WorkingSet, element: etree._Element, side: str, rsc: Re
     if number is None:
         return rsc
     if rsc.kind is not ResourceVariant.CLONE:
-        ws.warn("order-instance", say("warnings.order-instance", name=str(element.get("id")), resource=rsc.id), element.get("id"))
+        ws.warn(
+            "order-instance",
+            say("warnings.order-instance", name=str(element.get("id")), resource=rsc.id),
+            element.get("id"),
+        )
         return None
     for child in rsc.children:
         if str(child.number) == number:
@@ -199,7 +234,13 @@ def _simple(ws: WorkingSet, element: etree._Element, first_name: str, then_name:
 
 
 def _minimum_order(
-    ws: WorkingSet, place: str | None, first: Resource, first_task: str, then: Resource, then_task: str, kind: str,
+    ws: WorkingSet,
+    place: str | None,
+    first: Resource,
+    first_task: str,
+    then: Resource,
+    then_task: str,
+    kind: str,
     minimum: int,
 ) -> None:
     """`then` waits until so many instances of the clone are up."""
@@ -214,7 +255,9 @@ def _gate(ws: WorkingSet, name: str, resources: list[Resource], task: str) -> Ac
     gate = cluster_action(ws, name, name, None, True)
     gate.flags |= PSEUDO | RUNNABLE | MIN_RUNNABLE
     for rsc in resources:
-        add_ordering(ws, rsc, op_key(rsc.id, task), None, None, None, gate, MIN_RUNNABLE_FIRST | FIRST_IMPLIES_THEN_GRAPHED)
+        add_ordering(
+            ws, rsc, op_key(rsc.id, task), None, None, None, gate, MIN_RUNNABLE_FIRST | FIRST_IMPLIES_THEN_GRAPHED
+        )
     return gate
 
 
@@ -239,9 +282,17 @@ def _unpack_sets(ws: WorkingSet, element: etree._Element, members: list[etree._E
             return
         set_kind = _kind(ws, member) if member.get("kind") is not None else kind
         symmetrical = _symmetrical(ws, element, set_kind, member.get("symmetrical"))
-        sets.append(_Set(member, expanded, member.get("action") or "start",
-                         is_true(member.get("sequential"), True),
-                         is_true(member.get("require-all"), True), symmetrical, set_kind))
+        sets.append(
+            _Set(
+                member,
+                expanded,
+                member.get("action") or "start",
+                is_true(member.get("sequential"), True),
+                is_true(member.get("require-all"), True),
+                symmetrical,
+                set_kind,
+            )
+        )
     for group in sets:
         _inner(ws, element, group)
     for before, after in zip(sets, sets[1:], strict=False):
@@ -253,7 +304,7 @@ def _inner(ws: WorkingSet, element: etree._Element, group: _Set) -> None:
     flags = _flags(group.kind, group.action, "symmetric" if group.symmetrical else "asymmetric")
     if group.kind == SERIAL and not group.sequential:
         for position, first in enumerate(group.resources):
-            for then in group.resources[position + 1:]:
+            for then in group.resources[position + 1 :]:
                 order_tasks(ws, first, group.action, then, group.action, flags, element.get("id"))
         return
     if group.sequential:
@@ -261,7 +312,7 @@ def _inner(ws: WorkingSet, element: etree._Element, group: _Set) -> None:
             order_tasks(ws, first, group.action, then, group.action, flags, element.get("id"))
         if group.kind == SERIAL:
             for position, first in enumerate(group.resources):
-                for then in group.resources[position + 2:]:
+                for then in group.resources[position + 2 :]:
                     order_tasks(ws, first, group.action, then, group.action, flags, element.get("id"))
         if group.symmetrical:
             inverse = INVERSE.get(group.action)
@@ -273,11 +324,17 @@ def _inner(ws: WorkingSet, element: etree._Element, group: _Set) -> None:
 
 
 def _between(
-    ws: WorkingSet, element: etree._Element, before: _Set, after: _Set, kind: str, symmetrical: bool,
+    ws: WorkingSet,
+    element: etree._Element,
+    before: _Set,
+    after: _Set,
+    kind: str,
+    symmetrical: bool,
 ) -> None:
     """The second set after the first."""
-    _between_one_way(ws, element, before, after, kind, "symmetric" if symmetrical else "asymmetric", before.action,
-                     after.action)
+    _between_one_way(
+        ws, element, before, after, kind, "symmetric" if symmetrical else "asymmetric", before.action, after.action
+    )
     if not symmetrical:
         return
     inverse_before, inverse_after = INVERSE.get(before.action), INVERSE.get(after.action)
@@ -287,7 +344,13 @@ def _between(
 
 
 def _between_one_way(
-    ws: WorkingSet, element: etree._Element, first: _Set, then: _Set, kind: str, symmetry: str, first_task: str,
+    ws: WorkingSet,
+    element: etree._Element,
+    first: _Set,
+    then: _Set,
+    kind: str,
+    symmetry: str,
+    first_task: str,
     then_task: str,
 ) -> None:
     flags = _flags(kind, first_task, symmetry)
@@ -295,8 +358,9 @@ def _between_one_way(
     if symmetry != "inverse" and not first.require_all:
         gate = _gate(ws, f"one-or-more:{first.element.get('id')}", first.resources, first_task)
         for rsc in then.resources:
-            add_ordering(ws, None, None, gate, rsc, op_key(rsc.id, then_task), None,
-                         ORDERED | UNRUNNABLE_FIRST_BLOCKS, place)
+            add_ordering(
+                ws, None, None, gate, rsc, op_key(rsc.id, then_task), None, ORDERED | UNRUNNABLE_FIRST_BLOCKS, place
+            )
         return
     # in a sequential set, the last of the first and the first of the second stand for all
     if symmetry == "inverse":

@@ -68,7 +68,9 @@ def required_resource(ws: WorkingSet, name: str, kind: str, place: str | None) -
     """`find_resource` with a warning where there is none. `kind` and `place` are those of the constraint."""
     rsc = find_resource(ws, name)
     if rsc is None:
-        ws.warn("constraint-resource", say("warnings.constraint-resource", kind=kind, name=str(place), resource=name), place)
+        ws.warn(
+            "constraint-resource", say("warnings.constraint-resource", kind=kind, name=str(place), resource=name), place
+        )
     return rsc
 
 
@@ -76,7 +78,9 @@ def names_of_side(ws: WorkingSet, element: etree._Element, kind: str, side: str)
     """The ids of the resources on one side of an order or a colocation; None, with a warning, where it names nothing."""
     name, place = element.get(side), element.get("id")
     if name is None:
-        ws.warn(f"{kind}-incomplete", say("warnings.constraint-side", kind=kind, name=str(place), side=side), place, "error")
+        ws.warn(
+            f"{kind}-incomplete", say("warnings.constraint-side", kind=kind, name=str(place), side=side), place, "error"
+        )
         return None
     names = expand_reference(ws, name)
     return [name] if names is None and required_resource(ws, name, kind, place) is not None else names
@@ -102,7 +106,11 @@ def set_resources(ws: WorkingSet, members: etree._Element, element: etree._Eleme
         for member in expand_reference(ws, name) or [name]:
             rsc = find_resource(ws, member)
             if rsc is None:
-                ws.warn("constraint-resource", say("warnings.reference", name=str(element.get("id")), resource=member), element.get("id"))
+                ws.warn(
+                    "constraint-resource",
+                    say("warnings.reference", name=str(element.get("id")), resource=member),
+                    element.get("id"),
+                )
                 return None
             found.append(rsc)
     return found

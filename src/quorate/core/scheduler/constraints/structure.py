@@ -91,8 +91,9 @@ def order_restart_vs_unfence(ws: WorkingSet, rsc: Resource, node: Node) -> None:
     """Stop before unfencing, start after it."""
     unfence = fence_action(ws, node, "on", True, None)
     add_ordering(ws, rsc, op_key(rsc.id, "stop"), None, None, None, unfence, ORDERED | IF_ON_SAME_NODE)
-    add_ordering(ws, None, None, unfence, rsc, op_key(rsc.id, "start"), None,
-                    FIRST_IMPLIES_SAME_NODE_THEN | IF_ON_SAME_NODE)
+    add_ordering(
+        ws, None, None, unfence, rsc, op_key(rsc.id, "start"), None, FIRST_IMPLIES_SAME_NODE_THEN | IF_ON_SAME_NODE
+    )
 
 
 def _gate(ws: WorkingSet, node: Node) -> Action:
@@ -162,8 +163,12 @@ def group_constraints(ws: WorkingSet, group: Resource) -> None:
                 order_tasks(ws, previous, "promote", member, "promote", FIRST_IMPLIES_THEN | UNRUNNABLE_FIRST_BLOCKS)
                 order_tasks(ws, member, "demote", previous, "demote", ORDERED)
         if member.running_on:
-            if ordered and previous is not None and not previous.running_on and last_active is not None and (
-                last_active.running_on
+            if (
+                ordered
+                and previous is not None
+                and not previous.running_on
+                and last_active is not None
+                and (last_active.running_on)
             ):
                 order_stops(ws, member, last_active, ORDERED)
             last_active = member
@@ -199,8 +204,14 @@ def clone_constraints(ws: WorkingSet, clone: Resource) -> None:
 
 
 _STAGES = (  # of the clone as a whole: what comes after what
-    ("stopped", "start"), ("stopped", "promote"), ("demoted", "stop"), ("demoted", "start"), ("demoted", "promote"),
-    ("running", "promote"), ("promote", "promoted"), ("demote", "demoted"),
+    ("stopped", "start"),
+    ("stopped", "promote"),
+    ("demoted", "stop"),
+    ("demoted", "start"),
+    ("demoted", "promote"),
+    ("running", "promote"),
+    ("promote", "promoted"),
+    ("demote", "demoted"),
 )
 
 
@@ -235,8 +246,13 @@ def bundle_constraints(ws: WorkingSet, bundle: Resource) -> None:
         internal_constraints(ws, clone)
         if clone.promotable:
             for first, then in (
-                ("stopped", "start"), ("stopped", "promote"), ("demoted", "stop"), ("demoted", "start"),
-                ("demoted", "promote"), ("running", "promote"), ("demote", "demoted"),
+                ("stopped", "start"),
+                ("stopped", "promote"),
+                ("demoted", "stop"),
+                ("demoted", "start"),
+                ("demoted", "promote"),
+                ("running", "promote"),
+                ("demote", "demoted"),
             ):
                 order_tasks(ws, bundle, first, bundle, then, ORDERED)
         for task, done in pairs[2:]:

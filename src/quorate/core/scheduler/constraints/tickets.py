@@ -43,7 +43,9 @@ def _add(ws: WorkingSet, place: str, ticket: Ticket, rsc: Resource, role: Role, 
     if role is Role.STARTED:
         role = Role.UNKNOWN
     if policy is not None and policy.lower() not in _POLICIES:
-        ws.warn("loss-policy", say("warnings.loss-policy", name=place, policy=policy, policies=_POLICIES), place, "error")
+        ws.warn(
+            "loss-policy", say("warnings.loss-policy", name=place, policy=policy, policies=_POLICIES), place, "error"
+        )
         policy = None
     policy = policy.lower() if policy is not None else "demote" if role is Role.PROMOTED else "stop"
     if policy == "fence" and not ws.fencing_enabled:

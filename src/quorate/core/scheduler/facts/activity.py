@@ -92,7 +92,9 @@ def runs_on(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
 
 def what_frees(node: Node) -> str:
     """A sentence that says how to free what a node holds that has left the cluster."""
-    choice = f"start the cluster software there, or confirm that the machine is off (stonith_admin --confirm {node.name})"
+    choice = (
+        f"start the cluster software there, or confirm that the machine is off (stonith_admin --confirm {node.name})"
+    )
     return f"{node.name} left the cluster while it ran there; {choice}"
 
 
@@ -213,8 +215,10 @@ def _recover_multiple(ws: WorkingSet, rsc: Resource) -> None:
             rsc.allowed[index] = -INFINITY
     elif rsc.multiple_active is MultipleActive.BLOCK:
         rsc.leave_alone()
-        if rsc.parent is not None and rsc.parent.kind in (ResourceVariant.GROUP, ResourceVariant.BUNDLE) and (
-            rsc.parent.multiple_active is MultipleActive.BLOCK
+        if (
+            rsc.parent is not None
+            and rsc.parent.kind in (ResourceVariant.GROUP, ResourceVariant.BUNDLE)
+            and (rsc.parent.multiple_active is MultipleActive.BLOCK)
         ):
             for sibling in rsc.parent.children:
                 sibling.leave_alone()

@@ -81,7 +81,9 @@ def _add_clone(ws: WorkingSet, bundle: Resource, info: BundleInfo, primitive: et
     suffix = "master" if info.promoted_max else "clone"
     clone = etree.Element("clone", {"id": f"{bundle.id}-{suffix}"})
     meta = {
-        "ordered": "true", "clone-max": str(info.replicas_max), "clone-node-max": str(info.replicas_per_host),
+        "ordered": "true",
+        "clone-max": str(info.replicas_max),
+        "clone-node-max": str(info.replicas_per_host),
         "globally-unique": "true" if info.replicas_per_host > 1 else "false",
     }
     if info.promoted_max:
@@ -100,10 +102,13 @@ def _add_replicas(ws: WorkingSet, bundle: Resource, info: BundleInfo, address: s
             start = ipaddress.ip_address(address)
             addresses = [str(start + offset) for offset in range(info.replicas_max)]
         except ValueError:
-            ws.warn("bundle-address", say("warnings.bundle-address", bundle=bundle.id, address=address), bundle.id, "error")
+            ws.warn(
+                "bundle-address", say("warnings.bundle-address", bundle=bundle.id, address=address), bundle.id, "error"
+            )
         if info.add_host:
             host_options = "".join(
-                f" --add-host={bundle.id}-{offset}:{ip}" for offset, ip in enumerate(addresses) if ip is not None)
+                f" --add-host={bundle.id}-{offset}:{ip}" for offset, ip in enumerate(addresses) if ip is not None
+            )
     children = sorted(info.child.children, key=lambda child: child.number) if info.child is not None else []
     for offset in range(info.replicas_max):
         at = addresses[offset]
@@ -146,7 +151,12 @@ def _address(ws: WorkingSet, bundle: Resource, info: BundleInfo, address: str) -
 
 
 def _container(
-    ws: WorkingSet, bundle: Resource, info: BundleInfo, offset: int, address: str | None, host_options: str,
+    ws: WorkingSet,
+    bundle: Resource,
+    info: BundleInfo,
+    offset: int,
+    address: str | None,
+    host_options: str,
 ) -> Resource | None:
     name = f"{bundle.id}-{info.agent}-{offset}"
     primitive = etree.Element("primitive", {"id": name, "class": "ocf", "provider": "heartbeat", "type": info.agent})
@@ -171,8 +181,10 @@ def _container(
     if info.has_our_daemon:  # Z: with SELinux, this container alone may read it
         options += f" -v {bundles.KEYS}/{node}.key:{bundles.KEY_INSIDE}:ro,Z -e {bundles.VARIABLE}={bundles.KEY_INSIDE}"
     for port in info.ports:
-        outer, inner = port.get("port") or port.get("range", ""), port.get("internal-port") or port.get("port") or (
-            port.get("range", ""))
+        outer, inner = (
+            port.get("port") or port.get("range", ""),
+            port.get("internal-port") or port.get("port") or (port.get("range", "")),
+        )
         if address is not None:
             options += f" -p {address}:{outer}:{inner}"
         elif network != "host":
@@ -181,8 +193,13 @@ def _container(
         options += f" {info.settings['options']}"
     options += f" {host_options}" if host_options else " "
     pairs = {
-        "image": info.image, "allow_pull": "true", "force_kill": "false", "reuse": "false", "run_opts": options,
-        "mount_points": ",".join(mounts), "monitor_cmd": "/bin/true",
+        "image": info.image,
+        "allow_pull": "true",
+        "force_kill": "false",
+        "reuse": "false",
+        "run_opts": options,
+        "mount_points": ",".join(mounts),
+        "monitor_cmd": "/bin/true",
     }
     command = info.settings.get("run-command")
     if info.child is not None:
@@ -215,7 +232,8 @@ def _node_name(ws: WorkingSet, bundle: Resource, offset: int) -> str:
 def _connection(ws: WorkingSet, bundle: Resource, info: BundleInfo, replica: BundleReplica) -> None:
     name = _node_name(ws, bundle, replica.offset)
     xml = remote_connection_xml(
-        name, replica.container.id, None, None, None, replica.ip_address or UNAME, info.control_port or REMOTE_PORT)
+        name, replica.container.id, None, None, None, replica.ip_address or UNAME, info.control_port or REMOTE_PORT
+    )
     node = ws.node_by_name.get(name)
     if node is None:
         node = add_node(ws, name, name, NodeKind.REMOTE)
@@ -247,7 +265,6 @@ def _connection(ws: WorkingSet, bundle: Resource, info: BundleInfo, replica: Bun
     ws.have_remote_nodes = True
 
 
-# ---- bundles that rest -----------------------------------------------------------------------------------------------
 # Services inside bundles that cannot run in a cluster of ours: while a member of an older release is there, and with rkt.
 # They load and are shown, and nothing is done with them: the connection into a container is never probed, started or stopped, its node is
 # simply away, and the container is a service like any other.
@@ -278,5 +295,7 @@ def rest(ws: WorkingSet) -> None:
             rsc.allowed = {node.index: -1_000_000 for node in ws.nodes}
             set_next_role(rsc, Role.STOPPED, WHY)
     ws.early_actions = [
-        asked for asked in ws.early_actions if not (asked[1] is not None and asked[1].index in away or asked[2].index in gone)
+        asked
+        for asked in ws.early_actions
+        if not (asked[1] is not None and asked[1].index in away or asked[2].index in gone)
     ]

@@ -28,9 +28,7 @@ def unpack_configuration(ws: WorkingSet) -> None:
         return
     options.decode(ws)
     ws.has_quorum = is_true(ws.cib.get("have-quorum"), False)
-    if ws.quorum_policy is QuorumPolicy.FENCE and not (
-        ws.has_quorum or is_true(ws.cib.get("no-quorum-panic"), False)
-    ):
+    if ws.quorum_policy is QuorumPolicy.FENCE and not (ws.has_quorum or is_true(ws.cib.get("no-quorum-panic"), False)):
         ws.quorum_policy = QuorumPolicy.STOP
     for tag, target in (("rsc_defaults", "resource_defaults"), ("op_defaults", "op_defaults")):
         element = configuration.find(tag)
@@ -40,8 +38,10 @@ def unpack_configuration(ws: WorkingSet) -> None:
     resources = configuration.find("resources")
     ws.enable_unfencing = any(
         pair.get("value") == "unfencing" and pair.get("name") in ("provides", "requires")
-        for section in (resources, configuration.find("rsc_defaults")) if section is not None
-        for pair in section.iterfind(".//meta_attributes/nvpair[@value='unfencing']"))
+        for section in (resources, configuration.find("rsc_defaults"))
+        if section is not None
+        for pair in section.iterfind(".//meta_attributes/nvpair[@value='unfencing']")
+    )
     if resources is not None:
         _create_remote_nodes(ws, resources)
         _unpack_resources(ws, resources)
@@ -50,20 +50,21 @@ def unpack_configuration(ws: WorkingSet) -> None:
         ws.warn("no-fencing-device", say("warnings.no-fencing-device"), level="error")
 
 
-# ---- nodes ------------------------------------------------------------------------------------------------------
-
-
 def _is_connection(primitive: etree._Element) -> bool:
-    return primitive.get("type") == "remote" and primitive.get("provider") == "pacemaker" and (
-        primitive.get("class") == "ocf"
+    return (
+        primitive.get("type") == "remote"
+        and primitive.get("provider") == "pacemaker"
+        and (primitive.get("class") == "ocf")
     )
 
 
 def _create_remote_nodes(ws: WorkingSet, resources: etree._Element) -> None:
     """Remote and guest nodes exist as soon as a resource leads to them; bundles' nodes come with the bundle."""
     for element in resources:
-        found: list[etree._Element] = [element] if element.tag == "primitive" else (
-            list(element.iter("primitive")) if element.tag == "group" else []
+        found: list[etree._Element] = (
+            [element]
+            if element.tag == "primitive"
+            else (list(element.iter("primitive")) if element.tag == "group" else [])
         )
         for primitive in found:
             name = primitive.get("id") if _is_connection(primitive) else guest_name(primitive)
@@ -80,9 +81,6 @@ def _unpack_tags(ws: WorkingSet, tags: etree._Element | None) -> None:
             continue
         members = [str(reference.get("id")) for reference in tag if reference.tag == "obj_ref" and reference.get("id")]
         ws.tags.setdefault(str(tag.get("id")), []).extend(members)
-
-
-# ---- resources --------------------------------------------------------------------------------------------------
 
 
 def _unpack_resources(ws: WorkingSet, resources: etree._Element) -> None:
@@ -144,7 +142,6 @@ def _add_implied(ws: WorkingSet, connection: etree._Element) -> None:
         node.remote_resource = implied
 
 
-# ---- values that are none --------------------------------------------------------------------------------------------
 # Values that the grammar lets through and that are none: times and amounts. They are told; what they count as stands elsewhere.
 # Not here: options of the cluster, scores, dates, roles and the like, which are told where they are read.
 
@@ -165,7 +162,14 @@ def check_values(ws: WorkingSet) -> None:
                 owner = _owner(op)
                 ws.warn(
                     "time",
-                    say("warnings.operation-time", operation=str(op.get("name")), owner=owner, name=name, value=text, effect=say(effect)),
+                    say(
+                        "warnings.operation-time",
+                        operation=str(op.get("name")),
+                        owner=owner,
+                        name=name,
+                        value=text,
+                        effect=say(effect),
+                    ),
                     owner,
                     "error",
                 )
@@ -179,15 +183,24 @@ def check_values(ws: WorkingSet) -> None:
         text = pair.get("value") or ""
         if not _is_number(text):
             owner = _owner(pair)
-            ws.warn("amount", say("warnings.amount", name=str(pair.get("name")), owner=owner, value=text), owner, "error")
+            ws.warn(
+                "amount", say("warnings.amount", name=str(pair.get("name")), owner=owner, value=text), owner, "error"
+            )
     for expression in ws.cib.iterfind("configuration//expression"):
         wanted = expression.get("value")
         if expression.get("type") not in ("integer", "number"):
             continue
-        if expression.get("value-source") in (None, "literal") and wanted is not None and not _is_number(wanted, expression.get("type")):
+        if (
+            expression.get("value-source") in (None, "literal")
+            and wanted is not None
+            and not _is_number(wanted, expression.get("type"))
+        ):
             place = expression.get("id")
             ws.warn(
-                "expression", say("warnings.expression", name=str(place), value=wanted, type=str(expression.get("type"))), place, "error"
+                "expression",
+                say("warnings.expression", name=str(place), value=wanted, type=str(expression.get("type"))),
+                place,
+                "error",
             )
 
 

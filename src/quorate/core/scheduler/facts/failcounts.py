@@ -67,7 +67,10 @@ def fail_table(ws: WorkingSet) -> FailTable:
 
 
 def fail_count(
-    ws: WorkingSet, node: Node, rsc: Resource, flags: Count = Count.EFFECTIVE | Count.FILLERS,
+    ws: WorkingSet,
+    node: Node,
+    rsc: Resource,
+    flags: Count = Count.EFFECTIVE | Count.FILLERS,
     operation: Operation | None = None,
 ) -> FailCount:
     """How often `rsc` failed on `node`, and when last."""

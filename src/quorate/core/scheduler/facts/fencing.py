@@ -50,7 +50,9 @@ def fence_node(ws: WorkingSet, node: Node, reason: Said, priority_delay: bool = 
 def _is_dangling_guest(node: Node) -> bool:
     """A guest whose container is no longer configured."""
     return (
-        node.is_remote_or_guest and node.remote_resource is not None and node.remote_resource.container is None
+        node.is_remote_or_guest
+        and node.remote_resource is not None
+        and node.remote_resource.container is None
         and node.remote_resource.removed_filler
     )
 
@@ -67,7 +69,12 @@ def _note_fencing(ws: WorkingSet, node: Node, reason: Said, priority_delay: bool
 
 
 def fence_action(
-    ws: WorkingSet, node: Node, operation: str | None, optional: bool, reason: Said | None, priority_delay: bool = False,
+    ws: WorkingSet,
+    node: Node,
+    operation: str | None,
+    optional: bool,
+    reason: Said | None,
+    priority_delay: bool = False,
 ) -> Action:
     """The fencing of a node (or its unfencing, "on"); made once."""
     operation = operation or ws.fencing_action

@@ -67,8 +67,13 @@ if TYPE_CHECKING:
 
 _MOVE_STATE = frozenset(("monitor", "start", "stop", "promote", "demote", "migrate_to", "migrate_from", "asyncmon"))
 _PENDING_TEXT = {
-    "start": "Starting", "stop": "Stopping", "migrate_to": "Migrating", "migrate_from": "Migrating",
-    "promote": "Promoting", "demote": "Demoting", "monitor": "Monitoring",
+    "start": "Starting",
+    "stop": "Stopping",
+    "migrate_to": "Migrating",
+    "migrate_from": "Migrating",
+    "promote": "Promoting",
+    "demote": "Demoting",
+    "monitor": "Monitoring",
 }
 
 
@@ -168,7 +173,11 @@ def _unpack_resource_history(
         for operation in ordered:
             reader.read(operation)
         _note_recurring(ws, rsc, node, ordered)
-        if rsc.role is Role.UNKNOWN and node.index in ws.extra.get("holding", ()) and all(FIRST not in op.xml.attrib for op in ordered):
+        if (
+            rsc.role is Role.UNKNOWN
+            and node.index in ws.extra.get("holding", ())
+            and all(FIRST not in op.xml.attrib for op in ordered)
+        ):
             set_active(rsc)  # it was being looked for when the node left
         apply_history(ws, rsc, node, reader.on_fail)
     target = resource_options.target_role(rsc)
@@ -192,8 +201,13 @@ def _is_plain_absence(rsc: Resource, op: Operation) -> bool:
     """A probe that found nothing, as it was expected: nearly every entry of a large cluster is one. What `_Reader` would
     make of it is known: stopped, and nothing failed."""
     return (
-        op.rc == NOT_RUNNING and op.expected_rc == NOT_RUNNING and op.status == DONE and op.task == "monitor"
-        and op.interval_ms == 0 and rsc.failure_timeout_ms == 0 and not op.id.endswith("_last_failure_0")
+        op.rc == NOT_RUNNING
+        and op.expected_rc == NOT_RUNNING
+        and op.status == DONE
+        and op.task == "monitor"
+        and op.interval_ms == 0
+        and rsc.failure_timeout_ms == 0
+        and not op.id.endswith("_last_failure_0")
     )
 
 
@@ -225,8 +239,11 @@ class _Reader:
         if op.status == PENDING and under_way.is_ours(op):
             self._under_way(op)
             return
-        if op.task not in _MOVE_STATE or not DONE - 1 <= op.status <= NO_SECRETS or op.status == CANCELLED or (
-            not 0 <= op.rc <= RC_MAX
+        if (
+            op.task not in _MOVE_STATE
+            or not DONE - 1 <= op.status <= NO_SECRETS
+            or op.status == CANCELLED
+            or (not 0 <= op.rc <= RC_MAX)
         ):
             return
         if op.status != EXEC_NOT_INSTALLED:  # also where nothing failed: a fail count may be left from what did
@@ -390,8 +407,11 @@ class _Reader:
                 clear = "resource parameters have changed"
         if clear is not None:
             ws.early_actions.append(("clear_failcount", rsc, node, clear))
-        if expired and op.interval_ms == 0 and op.task == "monitor" and op.rc in (
-            OK, NOT_RUNNING, RUNNING_PROMOTED, DEGRADED, DEGRADED_PROMOTED
+        if (
+            expired
+            and op.interval_ms == 0
+            and op.task == "monitor"
+            and op.rc in (OK, NOT_RUNNING, RUNNING_PROMOTED, DEGRADED, DEGRADED_PROMOTED)
         ):
             expired = False
         return expired
@@ -399,8 +419,11 @@ class _Reader:
     def _keeps_failure(self, op: Operation) -> bool:
         """The failed connection to a remote node must not be forgotten before the node was fenced."""
         rsc = self.rsc
-        if self.ws.fencing_enabled and rsc.is_remote_connection and rsc.remote_reconnect_ms and (
-            op.interval_ms != 0 and op.task == "monitor"
+        if (
+            self.ws.fencing_enabled
+            and rsc.is_remote_connection
+            and rsc.remote_reconnect_ms
+            and (op.interval_ms != 0 and op.task == "monitor")
         ):
             remote = self.ws.node_by_name.get(rsc.id)
             if remote is not None and not remote.remote_was_fenced:
@@ -410,8 +433,12 @@ class _Reader:
     def _pending(self, op: Operation) -> None:
         rsc = self.rsc
         failure = self.last_failure
-        if failure is not None and (failure.task, failure.interval_ms) == (op.task, op.interval_ms) and (
-            failure.last_change is not None and op.last_change is not None and failure.last_change >= op.last_change
+        if (
+            failure is not None
+            and (failure.task, failure.interval_ms) == (op.task, op.interval_ms)
+            and (
+                failure.last_change is not None and op.last_change is not None and failure.last_change >= op.last_change
+            )
         ):
             return  # that is how it ended
         if op.task == "start":

@@ -28,10 +28,24 @@ DEGRADED, DEGRADED_PROMOTED = 190, 191
 RC_UNKNOWN = 193
 RC_MAX = 255
 _RC_UNKNOWN_TEXT = "193"
-_few_valued = functools.lru_cache(256)(parse_score_integer)  # intervals, results and states: the same in thousands of entries
+_few_valued = functools.lru_cache(256)(
+    parse_score_integer
+)  # intervals, results and states: the same in thousands of entries
 # execution states
-(DONE, CANCELLED, TIMEOUT, NOT_SUPPORTED, ERROR, ERROR_HARD, ERROR_FATAL, EXEC_NOT_INSTALLED, NOT_CONNECTED,
- INVALID, NO_FENCE_DEVICE, NO_SECRETS) = range(12)
+(
+    DONE,
+    CANCELLED,
+    TIMEOUT,
+    NOT_SUPPORTED,
+    ERROR,
+    ERROR_HARD,
+    ERROR_FATAL,
+    EXEC_NOT_INSTALLED,
+    NOT_CONNECTED,
+    INVALID,
+    NO_FENCE_DEVICE,
+    NO_SECRETS,
+) = range(12)
 PENDING = -1
 
 
@@ -59,9 +73,19 @@ def parse_operation(element: etree._Element, node: Node, history_id: str) -> Ope
     transition = parse_transition_key(get("transition-key"))
     target = transition[2] if transition is not None else -1
     return Operation(
-        identifier, get("operation_key") or identifier, task, _few_valued(get("interval") or "0"),
-        parse_score_integer(get("call-id") or "0"), _few_valued(get("rc-code") or _RC_UNKNOWN_TEXT),
-        _few_valued(get("op-status") or "0"), node, history_id, element, target, target, get("exit-reason") or "",
+        identifier,
+        get("operation_key") or identifier,
+        task,
+        _few_valued(get("interval") or "0"),
+        parse_score_integer(get("call-id") or "0"),
+        _few_valued(get("rc-code") or _RC_UNKNOWN_TEXT),
+        _few_valued(get("op-status") or "0"),
+        node,
+        history_id,
+        element,
+        target,
+        target,
+        get("exit-reason") or "",
         parse_score_integer(change) if change is not None else None,
     )
 
@@ -151,8 +175,8 @@ def is_masked_probe(op: Operation) -> bool:
     return rc in ("2", "5") or op.xml.get("op-status") == "7"
 
 
-# ---- whose history it is ---------------------------------------------------------------------------------------------
 # It is that of the resource of its name; for anonymous clones that of an instance; else that of one that is no longer configured.
+
 
 def named(ws: WorkingSet, identifier: str) -> Resource | None:
     """The primitive of this name; of anonymous instances the first, which stands for all."""
@@ -214,8 +238,11 @@ def _locations(rsc: Resource) -> list[Node]:
 def _anonymous_instance(ws: WorkingSet, node: Node, clone: Resource, base: str) -> Resource | None:
     found = _free_instance(ws, node, clone, base)
     if (
-        found is not None and found.requires < Requires.FENCING and (not node.online or node.unclean)
-        and not node.is_guest and not _is_everywhere(ws, clone)
+        found is not None
+        and found.requires < Requires.FENCING
+        and (not node.online or node.unclean)
+        and not node.is_guest
+        and not _is_everywhere(ws, clone)
     ):
         found = None
     if found is None:

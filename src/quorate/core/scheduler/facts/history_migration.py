@@ -56,7 +56,9 @@ class Migrations:
 
     def _end(self, node_name: str, task: str, other: str, name: str) -> Operation | None:
         """The entry of the migration in that node's history, or None."""
-        return next((entry for entry in self._history(node_name) if entry.task == task and entry.xml.get(other) == name), None)
+        return next(
+            (entry for entry in self._history(node_name) if entry.task == task and entry.xml.get(other) == name), None
+        )
 
     def _arrival(self, departure: Operation, source: str, target: str) -> Operation | None:
         """The target's entry of the same migration. One that is there before the target has spoken is of a former migration."""

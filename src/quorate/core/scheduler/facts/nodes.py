@@ -21,7 +21,9 @@ if TYPE_CHECKING:
 
 def _node_order(node: Node) -> list[tuple[int, int, str]]:
     """Names in the order people expect: numbers in them count as numbers."""
-    return [(0, whole(part), "") if part.isdecimal() else (1, 0, part) for part in re.findall(r"\d+|\D+", node.name.lower())]
+    return [
+        (0, whole(part), "") if part.isdecimal() else (1, 0, part) for part in re.findall(r"\d+|\D+", node.name.lower())
+    ]
 
 
 def add_node(ws: WorkingSet, node_id: str, name: str, kind: NodeKind, score: int = 0) -> Node:
@@ -78,7 +80,6 @@ def unpack_nodes(ws: WorkingSet, nodes: etree._Element | None) -> None:
         sets_of(ws, element, "utilization").merge(node.utilization, given, ws)
 
 
-# ---- connections to guests -------------------------------------------------------------------------------------------
 # Where a cluster of ours differs in its connections to guests. Files of Pacemaker's clusters are planned as Pacemaker does.
 
 OURS = "quorate-"  # how the option dc-version begins

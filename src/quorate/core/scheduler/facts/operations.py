@@ -61,7 +61,9 @@ def _is_enabled(op: etree._Element) -> bool:
     return is_true(text, True)
 
 
-def find_config(rsc: Resource, task: str, interval_ms: int, include_disabled: bool = False) -> ConfiguredOperation | None:
+def find_config(
+    rsc: Resource, task: str, interval_ms: int, include_disabled: bool = False
+) -> ConfiguredOperation | None:
     """What is configured for a task with that interval."""
     for op in rsc.configured:
         if op.name == task and op.interval_ms == interval_ms and (include_disabled or op.enabled):
@@ -81,7 +83,9 @@ def _shortest_monitor(rsc: Resource) -> ConfiguredOperation | None:
     return min(recurring, key=lambda op: op.interval_ms, default=None)
 
 
-def operation_settings(ws: WorkingSet, rsc: Resource, node: Node | None, task: str, interval_ms: int) -> OperationSettings:
+def operation_settings(
+    ws: WorkingSet, rsc: Resource, node: Node | None, task: str, interval_ms: int
+) -> OperationSettings:
     """Settings of an operation of `rsc` (on `node`, where rules depend on it). Cached and shared: not to be changed."""
     cache: dict[object, OperationSettings] = ws.extra.setdefault("op_settings", {})
     key = (rsc.index, task, interval_ms)
@@ -100,9 +104,13 @@ def operation_settings(ws: WorkingSet, rsc: Resource, node: Node | None, task: s
 def _is_plain(ws: WorkingSet, rsc: Resource, task: str, interval_ms: int) -> bool:
     """Whether nothing that is configured has a say: then all resources have the same settings for the task."""
     return (
-        task in ("start", "stop", "promote") and interval_ms == 0 and not ws.op_defaults
-        and find_config(rsc, task, 0, True) is None and rsc.container is None
-        and not rsc.is_fencing_device and not rsc.is_remote_connection
+        task in ("start", "stop", "promote")
+        and interval_ms == 0
+        and not ws.op_defaults
+        and find_config(rsc, task, 0, True) is None
+        and rsc.container is None
+        and not rsc.is_fencing_device
+        and not rsc.is_remote_connection
     )
 
 
@@ -112,8 +120,12 @@ def _read_settings(ws: WorkingSet, rsc: Resource, node: Node | None, task: str, 
     is_probe = task == "monitor" and interval_ms == 0
     meta: dict[str, str] = {}
     given = RuleInput(
-        now=ws.now, resource_class=rsc.agent_class or None, resource_provider=rsc.agent_provider,
-        resource_type=rsc.agent_type or None, operation=task, operation_interval_ms=interval_ms,
+        now=ws.now,
+        resource_class=rsc.agent_class or None,
+        resource_provider=rsc.agent_provider,
+        resource_type=rsc.agent_type or None,
+        operation=task,
+        operation_interval_ms=interval_ms,
     )
     if config is not None:
         if len(config):
@@ -170,7 +182,12 @@ def _start_delay(ws: WorkingSet, meta: dict[str, str], interval_ms: int) -> None
 
 
 def _on_fail(
-    ws: WorkingSet, rsc: Resource, task: str, interval_ms: int, meta: dict[str, str], settings: OperationSettings,
+    ws: WorkingSet,
+    rsc: Resource,
+    task: str,
+    interval_ms: int,
+    meta: dict[str, str],
+    settings: OperationSettings,
     config: ConfiguredOperation | None,
 ) -> None:
     _check_on_fail(ws, rsc, task, meta, config)
@@ -185,8 +202,12 @@ def _on_fail(
         value = None  # there is none
     settings.on_fail_set = value is not None
     # to lose the connection to a remote node is more than the failure of a resource
-    loses_node = rsc.is_remote_connection and rsc.container is None and task != "start" and not (
-        task == "monitor" and interval_ms == 0)
+    loses_node = (
+        rsc.is_remote_connection
+        and rsc.container is None
+        and task != "start"
+        and not (task == "monitor" and interval_ms == 0)
+    )
     if loses_node and not rsc.managed:
         value = OnFail.STOP
     elif value is None:
@@ -211,7 +232,11 @@ def _default_on_fail(ws: WorkingSet, rsc: Resource, task: str, loses_node: bool)
 
 
 def _check_on_fail(
-    ws: WorkingSet, rsc: Resource, task: str, meta: dict[str, str], config: ConfiguredOperation | None,
+    ws: WorkingSet,
+    rsc: Resource,
+    task: str,
+    meta: dict[str, str],
+    config: ConfiguredOperation | None,
 ) -> None:
     """Take out what the operation cannot have, so that its default counts."""
     text = meta.get("on-fail")
@@ -226,8 +251,10 @@ def _check_on_fail(
             policy = op.xml.get("on-fail")
             if policy is not None and policy.lower() != "demote" and _watches_promoted(op) and op.enabled:
                 meta["on-fail"] = policy
-    elif text is not None and text.lower() == "demote" and not (
-        config is not None and (config.name == "promote" or _watches_promoted(config))
+    elif (
+        text is not None
+        and text.lower() == "demote"
+        and not (config is not None and (config.name == "promote" or _watches_promoted(config)))
     ):
         ws.warn("on-fail", say("warnings.on-fail-demote", resource=rsc.id, operation=task), rsc.id)
         del meta["on-fail"]
@@ -237,7 +264,6 @@ def _watches_promoted(op: ConfiguredOperation) -> bool:
     return op.name == "monitor" and op.interval_ms > 0 and op.role is Role.PROMOTED
 
 
-# ---- digests ---------------------------------------------------------------------------------------------------------
 # Digests of operation parameters, as history entries carry them: has the configuration of what ran changed since?
 
 
@@ -253,11 +279,14 @@ class DigestMatch(enum.Enum):
     UNKNOWN = 3  # the entry has no digest
 
 
-def operation_parameters(ws: WorkingSet, rsc: Resource, node: Node | None, task: str, interval_ms: int) -> dict[str, str]:
+def operation_parameters(
+    ws: WorkingSet, rsc: Resource, node: Node | None, task: str, interval_ms: int
+) -> dict[str, str]:
     """What counts for an operation's digest: the agent's parameters, and for recurring ones the timeout."""
     settings = operation_settings(ws, rsc, node, task, interval_ms)
     found = {
-        name: value for name, value in parameters(ws, rsc, node).items()
+        name: value
+        for name, value in parameters(ws, rsc, node).items()
         if name not in _DROPPED and not name.startswith("CRM_meta_")
     }
     if rsc.is_remote_connection and found.get("addr") == "#uname" and rsc.container is not None:
@@ -271,10 +300,16 @@ def operation_parameters(ws: WorkingSet, rsc: Resource, node: Node | None, task:
     return found
 
 
-def compare(ws: WorkingSet, rsc: Resource, node: Node, entry: etree._Element, task: str, interval_ms: int) -> DigestMatch:
+def compare(
+    ws: WorkingSet, rsc: Resource, node: Node, entry: etree._Element, task: str, interval_ms: int
+) -> DigestMatch:
     """How the entry's digests compare with the configuration of now."""
     secure = entry.get("op-secure-digest")
-    if secure is not None and _is_masked(ws, rsc, node, entry) and _is_the_rest_equal(ws, rsc, node, entry, task, interval_ms):
+    if (
+        secure is not None
+        and _is_masked(ws, rsc, node, entry)
+        and _is_the_rest_equal(ws, rsc, node, entry, task, interval_ms)
+    ):
         return DigestMatch.MATCH
     recorded = entry.get("op-digest")
     restart = entry.get("op-restart-digest")
@@ -293,7 +328,9 @@ def compare(ws: WorkingSet, rsc: Resource, node: Node, entry: etree._Element, ta
     cache: dict[object, str] = ws.extra.setdefault("digests", {})
     current = cache.get(key)
     if current is None:
-        current = parameters_digest(pairs if pairs is not None else operation_parameters(ws, rsc, node, task, interval_ms))
+        current = parameters_digest(
+            pairs if pairs is not None else operation_parameters(ws, rsc, node, task, interval_ms)
+        )
         cache[key] = current
     if current == recorded:
         return DigestMatch.MATCH
@@ -310,7 +347,9 @@ def _is_masked(ws: WorkingSet, rsc: Resource, node: Node, entry: etree._Element)
     return any(found.get(name) in ("****", MASKED) for name in (entry.get("op-secure-params") or "").split())
 
 
-def _is_the_rest_equal(ws: WorkingSet, rsc: Resource, node: Node, entry: etree._Element, task: str, interval_ms: int) -> bool:
+def _is_the_rest_equal(
+    ws: WorkingSet, rsc: Resource, node: Node, entry: etree._Element, task: str, interval_ms: int
+) -> bool:
     names = entry.get("op-secure-params") or ""
     pairs = operation_parameters(ws, rsc, node, task, interval_ms)
     pairs.pop("CRM_meta_timeout", None)
@@ -334,8 +373,10 @@ def add_fencing_digests(ws: WorkingSet, action: Action, node: Node) -> None:
         everything += all_entry + ","
         secure += secure_entry + ","
         if (
-            node.is_remote and action.meta.get("stonith_action") == "on"
-            and all_entry not in recorded and secure_entry not in recorded_secure
+            node.is_remote
+            and action.meta.get("stonith_action") == "on"
+            and all_entry not in recorded
+            and secure_entry not in recorded_secure
         ):
             action.require(f"the definition of {rsc.id} changed")
     action.meta["digests_all"] = everything

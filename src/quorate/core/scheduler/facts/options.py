@@ -69,7 +69,11 @@ def _health_score(ws: WorkingSet, text: str) -> int:
             return -INFINITY if text == "red" else 0
         if options.node_health_strategy == "only-green":
             return 0 if text == "green" else -INFINITY
-        scores = {"red": options.node_health_red, "yellow": options.node_health_yellow, "green": options.node_health_green}
+        scores = {
+            "red": options.node_health_red,
+            "yellow": options.node_health_yellow,
+            "green": options.node_health_green,
+        }
         return scores[text]
     return parse_score(text) or 0
 
@@ -89,7 +93,6 @@ def health_scores(ws: WorkingSet) -> None:
         node.health = total
 
 
-# ---- attribute sets --------------------------------------------------------------------------------------------------
 # Attribute sets in the working set: references are looked up and problems told there, and the time of the next change kept.
 
 

@@ -72,7 +72,9 @@ def decode(ws: WorkingSet, rsc: Resource) -> None:
     rsc.critical = resource_value("critical", meta.get("critical")) is True
     rsc.notify = is_true(meta.get("notify"))
     rsc.is_remote_connection = (
-        rsc.kind is ResourceVariant.PRIMITIVE and rsc.agent_class == "ocf" and rsc.agent_provider == "pacemaker"
+        rsc.kind is ResourceVariant.PRIMITIVE
+        and rsc.agent_class == "ocf"
+        and rsc.agent_provider == "pacemaker"
         and rsc.agent_type == "remote"
     )
     if rsc.is_remote_connection and "container" not in meta:
@@ -111,7 +113,12 @@ def decode(ws: WorkingSet, rsc: Resource) -> None:
     if target is not None and target.lower() not in ("started", "default"):
         role = parse_role(target)
         if role is Role.UNKNOWN:
-            ws.warn("meta-value", say("warnings.meta-value", value=target, name="target-role", resource=place), place, "error")
+            ws.warn(
+                "meta-value",
+                say("warnings.meta-value", value=target, name="target-role", resource=place),
+                place,
+                "error",
+            )
         rsc.target_role = role
     wanted = target_role(rsc)
     if wanted is not None:
@@ -147,7 +154,12 @@ def _decode_requires(ws: WorkingSet, rsc: Resource) -> None:
     if wanted is None:
         wanted = _default_requires(ws, rsc)
         if text is not None:
-            ws.warn("meta-value", say("warnings.requires", value=text, resource=rsc.id, instead=wanted.name.lower()), rsc.id, "error")
+            ws.warn(
+                "meta-value",
+                say("warnings.requires", value=text, resource=rsc.id, instead=wanted.name.lower()),
+                rsc.id,
+                "error",
+            )
     if wanted is Requires.UNFENCING and (rsc.is_fencing_device or not ws.fencing_enabled):
         if text is not None:
             code = "warnings.unfencing-of-device" if rsc.is_fencing_device else "warnings.unfencing-disabled"
@@ -177,8 +189,10 @@ def parameters(ws: WorkingSet, rsc: Resource, node: Node | None) -> dict[str, st
     found: dict[str, str] = {}
     vary = False
     given = RuleInput(
-        now=ws.now, node_attributes=node.attributes if node is not None else None,
-        resource_class=rsc.agent_class or None, resource_provider=rsc.agent_provider,
+        now=ws.now,
+        node_attributes=node.attributes if node is not None else None,
+        resource_class=rsc.agent_class or None,
+        resource_provider=rsc.agent_provider,
         resource_type=rsc.agent_type or None,
     )
     holder: Resource | None = rsc

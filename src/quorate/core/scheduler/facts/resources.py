@@ -44,14 +44,24 @@ def _expand_guests(ws: WorkingSet, element: etree._Element) -> etree._Element | 
     meta: dict[str, str] = {}
     sets_of(ws, element, "meta_attributes").merge(meta, RuleInput(now=ws.now), ws)
     return remote_connection_xml(
-        name, element.get("id") or "", meta.get("remote-allow-migrate"), meta.get("is-managed"),
-        meta.get("remote-connect-timeout") or "60s", meta.get("remote-addr"), meta.get("remote-port"),
+        name,
+        element.get("id") or "",
+        meta.get("remote-allow-migrate"),
+        meta.get("is-managed"),
+        meta.get("remote-connect-timeout") or "60s",
+        meta.get("remote-addr"),
+        meta.get("remote-port"),
     )
 
 
 def remote_connection_xml(
-    name: str, container: str, allow_migrate: str | None, is_managed: str | None, start_timeout: str | None,
-    server: str | None, port: str | None,
+    name: str,
+    container: str,
+    allow_migrate: str | None,
+    is_managed: str | None,
+    start_timeout: str | None,
+    server: str | None,
+    port: str | None,
 ) -> etree._Element:
     primitive = etree.Element("primitive", {"id": name, "class": "ocf", "provider": "pacemaker", "type": "remote"})
     meta = etree.SubElement(primitive, "meta_attributes", {"id": f"{name}-meta_attributes"})
@@ -66,11 +76,15 @@ def remote_connection_xml(
     if is_managed:
         pair(meta, "is-managed", is_managed)
     operations = etree.SubElement(primitive, "operations")
-    etree.SubElement(operations, "op", {"id": f"{name}-monitor-interval-30s", "name": "monitor", "interval": "30s",
-                                        "timeout": "30s"})
+    etree.SubElement(
+        operations, "op", {"id": f"{name}-monitor-interval-30s", "name": "monitor", "interval": "30s", "timeout": "30s"}
+    )
     if start_timeout is not None:
-        etree.SubElement(operations, "op", {"id": f"{name}-start-interval-0s", "name": "start", "interval": "0",
-                                            "timeout": start_timeout})
+        etree.SubElement(
+            operations,
+            "op",
+            {"id": f"{name}-start-interval-0s", "name": "start", "interval": "0", "timeout": start_timeout},
+        )
     if server or port:
         attributes = etree.SubElement(primitive, "instance_attributes", {"id": f"{name}-instance_attributes"})
         if server:
@@ -92,7 +106,9 @@ def _expand_template(ws: WorkingSet, element: etree._Element) -> etree._Element 
         return element
     template = ws.extra["templates"].get(name)
     if template is None:
-        ws.warn("no-template", say("warnings.no-template", resource=str(element.get("id")), template=name), level="error")
+        ws.warn(
+            "no-template", say("warnings.no-template", resource=str(element.get("id")), template=name), level="error"
+        )
         return None
     merged = deepcopy(element)
     for key, value in template.attrib.items():
@@ -120,7 +136,10 @@ def _expand_template(ws: WorkingSet, element: etree._Element) -> etree._Element 
 
 
 def unpack_resource(
-    ws: WorkingSet, element: etree._Element, parent: Resource | None, number: int | None = None,
+    ws: WorkingSet,
+    element: etree._Element,
+    parent: Resource | None,
+    number: int | None = None,
     removed: bool = False,
 ) -> Resource | None:
     """Add the resource that `element` describes, with its children, under `parent` (or at the top); of a bundle only itself."""
@@ -231,7 +250,9 @@ def _unpack_clone(ws: WorkingSet, rsc: Resource, element: etree._Element) -> boo
     def number(name: str, default: int) -> int:
         value = parse_score(meta.get(name), default)
         if value is None:
-            ws.warn("meta-value", say("warnings.meta-number", value=meta[name], name=name, resource=rsc.id), rsc.id, "error")
+            ws.warn(
+                "meta-value", say("warnings.meta-number", value=meta[name], name=name, resource=rsc.id), rsc.id, "error"
+            )
             return 0
         return max(0, value)
 
@@ -246,7 +267,9 @@ def _unpack_clone(ws: WorkingSet, rsc: Resource, element: etree._Element) -> boo
     info.ordered = is_true(meta.get("ordered"))
     info.interleave = is_true(meta.get("interleave"))
     rsc.unique = is_true(meta.get("globally-unique"), info.clone_node_max > 1)
-    if rsc.unique and any(primitive.get("class") not in (None, "ocf", "stonith") for primitive in child_xml.iter("primitive")):
+    if rsc.unique and any(
+        primitive.get("class") not in (None, "ocf", "stonith") for primitive in child_xml.iter("primitive")
+    ):
         ws.warn("clone-unique", say("warnings.clone-unique", clone=rsc.id), rsc.id)
         rsc.unique = False
         info.clone_node_max = 1

@@ -50,9 +50,6 @@ def unpack_status(ws: WorkingSet) -> None:
         emptied.standby = emptied.is_updated = True
 
 
-# ---- tickets ----------------------------------------------------------------------------------------------------
-
-
 def _unpack_tickets(ws: WorkingSet, element: etree._Element) -> None:
     for child in element:
         if child.tag != "ticket_state" or not child.get("id"):
@@ -65,9 +62,6 @@ def _unpack_tickets(ws: WorkingSet, element: etree._Element) -> None:
         ticket.standby = is_true(child.get("standby"))
         last = child.get("last-granted")
         ticket.last_granted = parse_score_integer(last) if last is not None else None
-
-
-# ---- nodes ------------------------------------------------------------------------------------------------------
 
 
 def _find_node(ws: WorkingSet, node_id: str | None, name: str | None) -> Node | None:
@@ -169,7 +163,12 @@ def _determine_online(ws: WorkingSet, node: Node, state: etree._Element) -> None
 
 
 def _online_with_fencing(
-    ws: WorkingSet, node: Node, is_peer: bool, join: str | None, expected: str, member_since: int | None,
+    ws: WorkingSet,
+    node: Node,
+    is_peer: bool,
+    join: str | None,
+    expected: str,
+    member_since: int | None,
 ) -> bool:
     if node.shutdown:
         return is_peer
@@ -214,9 +213,6 @@ def _joins_too_long(ws: WorkingSet, member_since: int) -> bool:
     if ws.now < over:
         ws.recheck(over)
     return ws.now >= over
-
-
-# ---- histories --------------------------------------------------------------------------------------------------
 
 
 def _unpack_histories(ws: WorkingSet, states: list[tuple[Node | None, etree._Element]]) -> None:

@@ -84,12 +84,16 @@ def is_unseen(operations: list[Operation]) -> bool:
     return is_marked and not all(is_probe(op) and op.status == PENDING for op in operations)
 
 
-def note_unseen(ws: WorkingSet, node: Node, element: etree._Element, identifier: str, operations: list[Operation]) -> Unseen | None:
+def note_unseen(
+    ws: WorkingSet, node: Node, element: etree._Element, identifier: str, operations: list[Operation]
+) -> Unseen | None:
     """Once it is known what runs elsewhere. None: of something that is not configured any more."""
     rsc = named(ws, identifier)
     if rsc is None or rsc.removed:
         return None
-    is_served = any(mark_of(op.xml) == ELSEWHERE for op in operations) or any(place is not node for place in places_of(rsc))
+    is_served = any(mark_of(op.xml) == ELSEWHERE for op in operations) or any(
+        place is not node for place in places_of(rsc)
+    )
     found = Unseen(rsc, node, in_order(operations), is_served, rsc.managed)
     all_unseen(ws).append(found)
     return found

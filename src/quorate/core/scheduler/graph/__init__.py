@@ -37,7 +37,9 @@ from ..working_set.terms import (
     UNMIGRATABLE_THEN_BLOCKS,
 )
 
-_CLUSTER_TASKS = frozenset(("stonith", "do_shutdown", "lrm_delete", "clear_failcount", "maintenance_nodes", "probe_complete"))
+_CLUSTER_TASKS = frozenset(
+    ("stonith", "do_shutdown", "lrm_delete", "clear_failcount", "maintenance_nodes", "probe_complete")
+)
 
 
 class _Named(msgspec.Struct, frozen=True, kw_only=True):
@@ -64,10 +66,18 @@ def build_graph(ws: WorkingSet) -> model.Graph:
     end_unseen(ws)
     remote.maintenance_action(ws)
     for action in reversed(ws.actions):
-        if action.rsc is not None and action.node is not None and action.node.shutdown and not action.rsc.maintenance and (
-            not action.flags & (OPTIONAL | RUNNABLE) and action.task == "stop"
+        if (
+            action.rsc is not None
+            and action.node is not None
+            and action.node.shutdown
+            and not action.rsc.maintenance
+            and (not action.flags & (OPTIONAL | RUNNABLE) and action.task == "stop")
         ):
-            ws.warn("shutdown-blocked", say("warnings.shutdown-blocked", node=action.node.name, resource=action.rsc.id), action.rsc.id)
+            ws.warn(
+                "shutdown-blocked",
+                say("warnings.shutdown-blocked", node=action.node.name, resource=action.rsc.id),
+                action.rsc.id,
+            )
         builder.add(action)
     return model.Graph(
         synapses=tuple(builder.synapses),
@@ -124,10 +134,15 @@ class _Builder:
             node = first.node
             connection = node.remote_resource if node is not None else None
             if relation.flags and connection is not None and connection.container is host:
-                self.ws.warn("guest-ordering", say("warnings.guest-ordering", resource=first.rsc.id, guest=host.id), host.id)
+                self.ws.warn(
+                    "guest-ordering", say("warnings.guest-ordering", resource=first.rsc.id, guest=host.id), host.id
+                )
                 return True
-        return relation.flags == IF_ON_SAME_NODE_OR_TARGET and action.task == "migrate_to" and (
-            self._leads_back(action, relation))
+        return (
+            relation.flags == IF_ON_SAME_NODE_OR_TARGET
+            and action.task == "migrate_to"
+            and (self._leads_back(action, relation))
+        )
 
     def _leads_back(self, start: Action, relation: Relation) -> bool:
         """Whether an input of `start` waits itself for `start`."""
@@ -156,8 +171,14 @@ class _Builder:
                 seen.add(relation.action.id)
                 inputs.append(relation.action.id)
         inputs.sort()
-        self.synapses.append(model.Synapse(
-            id=len(self.synapses), actions=(self.render(action),), inputs=tuple(inputs), priority=action.synapse_priority))
+        self.synapses.append(
+            model.Synapse(
+                id=len(self.synapses),
+                actions=(self.render(action),),
+                inputs=tuple(inputs),
+                priority=action.synapse_priority,
+            )
+        )
 
     def belongs(self, action: Action) -> bool:
         flags = action.flags
@@ -166,7 +187,12 @@ class _Builder:
         if flags & OPTIONAL and not flags & ALWAYS_IN_GRAPH:
             return False
         rsc = action.rsc
-        if rsc is not None and not rsc.managed and action.task != "monitor" and not is_awaited(self.ws, rsc, action.task):
+        if (
+            rsc is not None
+            and not rsc.managed
+            and action.task != "monitor"
+            and not is_awaited(self.ws, rsc, action.task)
+        ):
             if action.meta.get("interval", "0") in ("", "0"):
                 return False
         if flags & PSEUDO or action.task in ("stonith", "do_shutdown"):
@@ -204,14 +230,23 @@ class _Builder:
             if first.flags & OPTIONAL:
                 return False
         elif (
-            first.rsc is not None and first.rsc is not action.rsc and first.rsc.failed and not first.rsc.managed
-            and first.task == "stop" and action.rsc is not None and action.rsc.kind is ResourceVariant.CLONE
+            first.rsc is not None
+            and first.rsc is not action.rsc
+            and first.rsc.failed
+            and not first.rsc.managed
+            and first.task == "stop"
+            and action.rsc is not None
+            and action.rsc.kind is ResourceVariant.CLONE
         ):
             return False
         if first.flags & OPTIONAL and not first.flags & ALWAYS_IN_GRAPH:
             return False
-        if flags == ORDERED and first.task == "stop" and first.flags & MIGRATABLE and action.task == "stop" and (
-            first.rsc is not action.rsc
+        if (
+            flags == ORDERED
+            and first.task == "stop"
+            and first.flags & MIGRATABLE
+            and action.task == "stop"
+            and (first.rsc is not action.rsc)
         ):
             return False  # an optional order does not hold a stop back for what migrates away alive
         return bool(first.flags & ADDED) or self.belongs(first)
@@ -256,13 +291,22 @@ class _Builder:
             downed = (node.id,)
         shown = node if not flags & PSEUDO or task == "stonith" else None
         return model.Action(
-            id=action.id, kind=kind, operation=task,
+            id=action.id,
+            kind=kind,
+            operation=task,
             key=action.key if rsc is None or named.keeps_key else self._key(action, rsc),
             node=shown.name if shown is not None else None,
             node_uuid=shown.id if shown is not None else None,
-            router=router, resource=named.resource, resource_long=named.resource_long, resource_class=named.agent_class,
-            resource_provider=named.agent_provider, resource_type=named.agent_type, attributes=attributes, downed=downed,
-            priority=action.synapse_priority, reason=action.reason or "" if task == "stonith" else "",
+            router=router,
+            resource=named.resource,
+            resource_long=named.resource_long,
+            resource_class=named.agent_class,
+            resource_provider=named.agent_provider,
+            resource_type=named.agent_type,
+            attributes=attributes,
+            downed=downed,
+            priority=action.synapse_priority,
+            reason=action.reason or "" if task == "stonith" else "",
         )
 
     def _name(self, rsc: Resource) -> _Named:
@@ -272,7 +316,9 @@ class _Builder:
         if primitive and not rsc.unique:
             short = rsc.history_id if rsc.removed else strip_instance(rsc.id)
         found = self.named[rsc.index] = _Named(
-            is_primitive=primitive, keeps_key=not primitive or rsc.history_id == rsc.id, resource=short,
+            is_primitive=primitive,
+            keeps_key=not primitive or rsc.history_id == rsc.id,
+            resource=short,
             resource_long=rsc.id if short != rsc.id else None,
             agent_class=rsc.agent_class if primitive else None,
             agent_provider=rsc.agent_provider if primitive else None,
@@ -306,7 +352,11 @@ class _Builder:
     def _graph_meta(self, rsc: Resource) -> dict[str, str]:
         meta: dict[str, str] = {}
         if rsc.kind is ResourceVariant.PRIMITIVE:
-            if rsc.number >= 0 and rsc.parent is not None and rsc.parent.kind in (ResourceVariant.CLONE, ResourceVariant.GROUP):
+            if (
+                rsc.number >= 0
+                and rsc.parent is not None
+                and rsc.parent.kind in (ResourceVariant.CLONE, ResourceVariant.GROUP)
+            ):
                 meta["clone"] = str(rsc.number)
             guest = rsc.meta.get("remote-node")
             if guest is not None:

@@ -46,7 +46,9 @@ def restarted(graph: Graph) -> int:
     for synapse in graph.synapses:
         for action in synapse.actions:
             if action.kind is ActionKind.RESOURCE and action.operation in ("stop", "start"):
-                (stops if action.operation == "stop" else starts).add((action.resource_long or action.resource, action.node))
+                (stops if action.operation == "stop" else starts).add(
+                    (action.resource_long or action.resource, action.node)
+                )
     return len(stops & starts)
 
 

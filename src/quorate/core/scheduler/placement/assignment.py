@@ -30,7 +30,8 @@ def show_scores(ws: WorkingSet, rsc: Resource, label: str) -> None:
         return
     for index in sorted(rsc.allowed, key=lambda i: ws.nodes[i].name):
         ws.score_lines.append(
-            f"{label}: {rsc.id} allocation score on {ws.nodes[index].name}: {score_text(rsc.allowed[index])}")
+            f"{label}: {rsc.id} allocation score on {ws.nodes[index].name}: {score_text(rsc.allowed[index])}"
+        )
     for child in rsc.children:
         show_scores(ws, child, label)
 
@@ -41,7 +42,11 @@ def assign(ws: WorkingSet, rsc: Resource, prefer: Node | None = None, stop_if_fa
 
 
 def apply_colocation(
-    ws: WorkingSet, dependent: Resource, primary: Resource, constraint: Colocation, for_dependent: bool,
+    ws: WorkingSet,
+    dependent: Resource,
+    primary: Resource,
+    constraint: Colocation,
+    for_dependent: bool,
 ) -> None:
     """Apply a colocation to the dependent's scores, as both kinds want it."""
     if for_dependent:
@@ -98,11 +103,19 @@ def unassign(ws: WorkingSet, rsc: Resource) -> None:
 
 
 def place(
-    ws: WorkingSet, rsc: Resource, node: Node | None, force: bool, stop_if_fail: bool, score: int = 0,
+    ws: WorkingSet,
+    rsc: Resource,
+    node: Node | None,
+    force: bool,
+    stop_if_fail: bool,
+    score: int = 0,
 ) -> None:
     """Record the choice for a primitive; `force` takes it even when the node could not take it."""
-    if not force and node is not None and (score < 0 or not node_available(node)) and not (
-        node.is_guest and score >= 0 and node_may_come_up(node)
+    if (
+        not force
+        and node is not None
+        and (score < 0 or not node_available(node))
+        and not (node.is_guest and score >= 0 and node_may_come_up(node))
     ):
         node = None
         if stop_if_fail:
@@ -133,9 +146,6 @@ def node_may_come_up(node: Node) -> bool:
     return not node.standby and not node.maintenance
 
 
-# ---- primitives ------------------------------------------------------------------------------------------------------
-
-
 def assign_primitive(ws: WorkingSet, rsc: Resource, prefer: Node | None, stop_if_fail: bool) -> Node | None:
     if rsc.parent is not None and not rsc.parent.assigning and rsc.provisional and rsc.parent.provisional:
         assign(ws, rsc.parent, prefer, stop_if_fail)
@@ -148,9 +158,7 @@ def assign_primitive(ws: WorkingSet, rsc: Resource, prefer: Node | None, stop_if
     if rsc.next_role is Role.STOPPED:
         rsc.allowed = {node.index: -INFINITY for node in ws.nodes}
         rsc.reasons.append(Reason(Cause.TARGET_ROLE, rsc.next_role_reason, -1, -INFINITY))
-    elif (
-        rsc.next_role > rsc.role and not ws.has_quorum and ws.quorum_policy is QuorumPolicy.FREEZE
-    ):
+    elif rsc.next_role > rsc.role and not ws.has_quorum and ws.quorum_policy is QuorumPolicy.FREEZE:
         set_next_role(rsc, rsc.role, "no-quorum-policy=freeze")
     show_scores(ws, rsc, "pcmk__primitive_assign")
     if ws.fencing_enabled and not ws.have_fencing_device:
@@ -190,8 +198,11 @@ def _keep_away(rsc: Resource, constraint: Colocation) -> None:
     have its place before the primary: the ban holds for both (docs/decisions/0112)."""
     dependent = constraint.dependent
     if (
-        dependent.kind is ResourceVariant.PRIMITIVE and not dependent.provisional and dependent.assigned is not None
-        and constraint.dependent_role is constraint.primary_role is Role.UNKNOWN and constraint.node_attribute == "#uname"
+        dependent.kind is ResourceVariant.PRIMITIVE
+        and not dependent.provisional
+        and dependent.assigned is not None
+        and constraint.dependent_role is constraint.primary_role is Role.UNKNOWN
+        and constraint.node_attribute == "#uname"
         and dependent.assigned.index in rsc.allowed
     ):
         rsc.allowed[dependent.assigned.index] = -INFINITY
@@ -257,8 +268,14 @@ def _choose(ws: WorkingSet, rsc: Resource, prefer: Node | None, stop_if_fail: bo
                     if nodes[other] is running:
                         chosen = running
     place(ws, rsc, chosen, False, stop_if_fail, score)
-    rsc.reasons.append(Reason(Cause.BEST if rsc.assigned is not None else Cause.NO_NODE, None,
-                              rsc.assigned.index if rsc.assigned is not None else -1, score))
+    rsc.reasons.append(
+        Reason(
+            Cause.BEST if rsc.assigned is not None else Cause.NO_NODE,
+            None,
+            rsc.assigned.index if rsc.assigned is not None else -1,
+            score,
+        )
+    )
 
 
 def _connection_assigned(ws: WorkingSet, rsc: Resource) -> None:

@@ -41,7 +41,10 @@ def assign_group(ws: WorkingSet, group: Resource, prefer: Node | None, stop_if_f
 
 
 def follow_with_group(
-    ws: WorkingSet, dependent: Resource, primary: Resource, constraint: Colocation,
+    ws: WorkingSet,
+    dependent: Resource,
+    primary: Resource,
+    constraint: Colocation,
 ) -> None:
     if not dependent.children:
         return
@@ -55,14 +58,19 @@ def follow_with_group(
 
 
 def attract_to_group(
-    ws: WorkingSet, dependent: Resource, primary: Resource, constraint: Colocation,
+    ws: WorkingSet,
+    dependent: Resource,
+    primary: Resource,
+    constraint: Colocation,
 ) -> None:
     """Apply a colocation with a group. If its members are colocated, a mandatory one means with the last member, an optional one with the
     first. Otherwise an optional one means with any member."""
     if primary.provisional or not primary.children:
         return
     if is_colocated(primary):
-        assignment.apply_colocation(ws, dependent, primary.children[-1 if constraint.score >= INFINITY else 0], constraint, False)
+        assignment.apply_colocation(
+            ws, dependent, primary.children[-1 if constraint.score >= INFINITY else 0], constraint, False
+        )
         return
     if constraint.score >= INFINITY:
         return
@@ -109,7 +117,8 @@ def attract_to_clone(ws: WorkingSet, dependent: Resource, primary: Resource, con
             assignment.apply_colocation(ws, dependent, instance, constraint, True)
         elif constraint.score >= INFINITY:
             assignment.place(ws, dependent, None, True, True) if dependent.kind is ResourceVariant.PRIMITIVE else (
-                place_all(ws, dependent))
+                place_all(ws, dependent)
+            )
         return
     if constraint.score >= INFINITY:
         values: dict[str | None, int] = {}

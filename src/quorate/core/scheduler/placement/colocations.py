@@ -38,8 +38,11 @@ def attribute_of(node: Node, name: str, rsc: Resource | None = None) -> str | No
         connection = node.remote_resource
         if connection is not None and connection.container is not None:
             container = connection.container
-            host = container.assigned if not rsc.provisional else (
-                container.running_on[0] if container.running_on else None)
+            host = (
+                container.assigned
+                if not rsc.provisional
+                else (container.running_on[0] if container.running_on else None)
+            )
             return host.attributes.get(name) if host is not None else None
     return node.attributes.get(name)
 
@@ -71,8 +74,10 @@ def effect_of(dependent: Resource, primary: Resource, constraint: Colocation, pr
         return Effect.NOTHING
     role_dependent, role_primary = role_resource(dependent), role_resource(primary)
     if (
-        constraint.dependent_role >= Role.UNPROMOTED and role_dependent.parent is not None
-        and role_dependent.top.promotable and not role_dependent.provisional
+        constraint.dependent_role >= Role.UNPROMOTED
+        and role_dependent.parent is not None
+        and role_dependent.top.promotable
+        and not role_dependent.provisional
     ):
         return Effect.ROLE
     if not preview and not dependent.provisional:
@@ -121,7 +126,9 @@ def apply_to_priority(dependent: Resource, primary: Resource, constraint: Coloca
         return
     name = constraint.node_attribute
     score = constraint.score
-    if colocation_attribute(dependent.assigned, name, dependent) != colocation_attribute(primary.assigned, name, primary):
+    if colocation_attribute(dependent.assigned, name, dependent) != colocation_attribute(
+        primary.assigned, name, primary
+    ):
         if score < INFINITY or constraint.dependent_role is not Role.PROMOTED:
             return
         score = -score  # it must be promoted elsewhere
@@ -155,8 +162,12 @@ def allowed_for(ws: WorkingSet, rsc: Resource, constraint: Colocation | None) ->
     with the group's locations."""
     group = rsc.parent
     if (
-        constraint is None or not constraint.explicit or rsc is not constraint.dependent or group is None
-        or group.kind is not ResourceVariant.GROUP or group.children[0] is rsc
+        constraint is None
+        or not constraint.explicit
+        or rsc is not constraint.dependent
+        or group is None
+        or group.kind is not ResourceVariant.GROUP
+        or group.children[0] is rsc
     ):
         return rsc.allowed
     extra = [location for location in group.locations if location.role in (Role.UNKNOWN, rsc.next_role)]
@@ -179,8 +190,13 @@ def _may_drive_away(constraint: Colocation, score: int) -> bool:
 
 
 def merge_scores(
-    ws: WorkingSet, work: dict[int, int], source: Resource, target: Resource, constraint: Colocation | None,
-    factor: float, nonnegative: bool,
+    ws: WorkingSet,
+    work: dict[int, int],
+    source: Resource,
+    target: Resource,
+    constraint: Colocation | None,
+    factor: float,
+    nonnegative: bool,
 ) -> None:
     """Add the source's scores, scaled, to `work`, matching nodes by the constraint's attribute."""
     name = constraint.node_attribute if constraint is not None else "#uname"
@@ -220,8 +236,13 @@ def merge_scores(
 
 
 def add_colocated_scores(
-    ws: WorkingSet, source: Resource, target: Resource | None, nodes: dict[int, int] | None,
-    constraint: Colocation | None, factor: float, flags: int,
+    ws: WorkingSet,
+    source: Resource,
+    target: Resource | None,
+    nodes: dict[int, int] | None,
+    constraint: Colocation | None,
+    factor: float,
+    flags: int,
 ) -> dict[int, int] | None:
     """Scores in `nodes` with those of `source` and of what is colocated with it added. None leaves `nodes` as it was."""
     if source.kind is ResourceVariant.GROUP:
@@ -244,8 +265,9 @@ def add_colocated_scores(
                 if not flags & SELECT_THIS_WITH and not has_influence(other_constraint):
                     continue
                 other_factor = factor * other_constraint.score / INFINITY
-                merged = add_colocated_scores(ws, other, target, work, other_constraint, other_factor,
-                                              flags | SELECT_ACTIVE)
+                merged = add_colocated_scores(
+                    ws, other, target, work, other_constraint, other_factor, flags | SELECT_ACTIVE
+                )
                 if merged is not None:
                     work = merged
         elif flags & SELECT_ACTIVE:
@@ -260,8 +282,13 @@ def add_colocated_scores(
 
 
 def _add_group_scores(
-    ws: WorkingSet, source: Resource, target: Resource | None, nodes: dict[int, int] | None,
-    constraint: Colocation | None, factor: float, flags: int,
+    ws: WorkingSet,
+    source: Resource,
+    target: Resource | None,
+    nodes: dict[int, int] | None,
+    constraint: Colocation | None,
+    factor: float,
+    flags: int,
 ) -> dict[int, int] | None:
     if source.merging or not source.children:
         return nodes

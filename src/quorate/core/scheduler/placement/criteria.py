@@ -170,14 +170,16 @@ def _lock(ws: WorkingSet, rsc: Resource) -> None:
     rsc.reasons.append(Reason(Cause.SHUTDOWN_LOCK, None, rsc.lock_node.index, -INFINITY))
 
 
-# ---- failures --------------------------------------------------------------------------------------------------------
 # Failures that keep a resource from a node.
 # A failed start keeps a resource from its node until somebody cleans up. That is wrong for what waits for something outside the cluster,
 # which is as a rule not there yet after a power cut: a lock service, a power switch, an interface, a shelf of disks. Fencing devices and
 # the agents that come along are therefore tried again after `RETRY_MS`, unless the configuration has a failure-timeout for them.
 
 RETRY_MS = 30_000
-OWN_PROVIDER, OWN_OTHERS = "quorate", (("heartbeat", "makeRAID"),)  # agents that come along under a name that users know
+OWN_PROVIDER, OWN_OTHERS = (
+    "quorate",
+    (("heartbeat", "makeRAID"),),
+)  # agents that come along under a name that users know
 
 
 def _is_own(rsc: Resource) -> bool:
@@ -247,7 +249,6 @@ def apply_fail_limits(ws: WorkingSet) -> None:
                 subject.reasons.append(Reason(Cause.FAIL_COUNT, rsc.id, node.index, -INFINITY))
 
 
-# ---- resources that were never seen ----------------------------------------------------------------------------------
 # What may run on one node alone, because its agent only fails there since the boot and it cannot be stopped (`facts/unseen`).
 # As a rule a daemon or a mount is not there yet, so the agent is given time. It runs nowhere meanwhile. If the agent goes on failing, and
 # another node could serve with the resource, its node is fenced, as after any failed stop. For one resource that is never more than one
@@ -259,7 +260,13 @@ def give_up_waiting(ws: WorkingSet) -> None:
     run, and before they are placed."""
     for unseen in all_unseen(ws):
         rsc, node = unseen.rsc, unseen.node
-        if unseen.is_served or not unseen.managed or unseen.is_under_way or unseen.times_asked < PATIENCE or not node.online:
+        if (
+            unseen.is_served
+            or not unseen.managed
+            or unseen.is_under_way
+            or unseen.times_asked < PATIENCE
+            or not node.online
+        ):
             continue
         if rsc.running_on != [node]:
             continue  # it would take more than one node; another one may answer soon

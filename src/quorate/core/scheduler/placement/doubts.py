@@ -52,21 +52,35 @@ def guard_doubts(ws: WorkingSet) -> None:
 
 def is_promotion_held(ws: WorkingSet, clone: Resource, *, is_promoted: bool) -> bool:
     """Return whether a hold keeps an instance of this clone from being chosen for promotion."""
-    holds = (hold for (name, gain), hold in ws.holds.items() if gain == "promote" and ws.resource_by_id[name].enclosing_clone is clone)
+    holds = (
+        hold
+        for (name, gain), hold in ws.holds.items()
+        if gain == "promote" and ws.resource_by_id[name].enclosing_clone is clone
+    )
     return max(holds, default=Hold.NONE) >= (Hold.EVERYWHERE if is_promoted else Hold.IN_PLACE)
 
 
 def is_kept_by_doubt(ws: WorkingSet, node: Node) -> bool:
     """Return whether the node may not leave the cluster, because it could not stop a service that it is in doubt about."""
-    return any(doubt.node is node and doubt.managed and doubt.cannot_stop and not node.maintenance for doubt in _doubts(ws))
+    return any(
+        doubt.node is node and doubt.managed and doubt.cannot_stop and not node.maintenance for doubt in _doubts(ws)
+    )
 
 
 def _doubts(ws: WorkingSet) -> Iterator[Unseen]:
     """Yield the doubts about services that a second instance could harm. A lost node is fenced before any start for its own sake."""
     for unseen in all_unseen(ws):
         rsc = unseen.rsc
-        if unseen.is_served and unseen.node.online and not rsc.is_fencing_device and (_is_limited(ws, rsc) or _is_promotable(rsc)):
-            if operation_settings(ws, rsc, unseen.node, "stop", 0).on_fail is not OnFail.IGNORE or not unseen.cannot_stop:
+        if (
+            unseen.is_served
+            and unseen.node.online
+            and not rsc.is_fencing_device
+            and (_is_limited(ws, rsc) or _is_promotable(rsc))
+        ):
+            if (
+                operation_settings(ws, rsc, unseen.node, "stop", 0).on_fail is not OnFail.IGNORE
+                or not unseen.cannot_stop
+            ):
                 yield unseen
 
 
@@ -79,7 +93,11 @@ def _is_limited(ws: WorkingSet, rsc: Resource) -> bool:
     clone = rsc.enclosing_clone
     if clone is None or clone.unique:
         return True
-    return not rsc.is_bundled and clone.clone is not None and clone.clone.clone_max < sum(not node.is_remote_or_guest for node in ws.nodes)
+    return (
+        not rsc.is_bundled
+        and clone.clone is not None
+        and clone.clone.clone_max < sum(not node.is_remote_or_guest for node in ws.nodes)
+    )
 
 
 def _conflicts(ws: WorkingSet, rsc: Resource, gain: str, name: str) -> bool:
@@ -104,7 +122,9 @@ def _hold_starts(ws: WorkingSet, rsc: Resource) -> None:
 def _may_fence(ws: WorkingSet, doubt: Unseen) -> bool:
     node = doubt.node
     on_fail = operation_settings(ws, doubt.rsc, node, "stop", 0).on_fail
-    is_demanded = on_fail is OnFail.FENCE or on_fail is OnFail.RESTART_CONTAINER and node.is_guest  # which is how a guest is fenced
+    is_demanded = (
+        on_fail is OnFail.FENCE or on_fail is OnFail.RESTART_CONTAINER and node.is_guest
+    )  # which is how a guest is fenced
     return is_demanded and doubt.cannot_stop and doubt.managed and not node.maintenance and can_fence(ws, node)
 
 

@@ -11,8 +11,6 @@ from ..working_set.reasons import Cause
 from . import assignment
 from .colocations import SELECT_NONNEGATIVE, add_colocated_scores, colocation_attribute, node_available
 
-# ---- which instance first ---------------------------------------------------------------------------------------
-
 
 def _cmp(a: int | bool, b: int | bool) -> int:
     return (a > b) - (a < b)
@@ -76,17 +74,19 @@ def _colocated_score(ws: WorkingSet, rsc: Resource, node: Node) -> int:
     for constraint in with_this(rsc):
         if not has_influence(constraint, rsc):
             continue
-        merged = add_colocated_scores(ws, constraint.dependent, rsc, work, constraint, constraint.score / INFINITY,
-                                      SELECT_NONNEGATIVE)
+        merged = add_colocated_scores(
+            ws, constraint.dependent, rsc, work, constraint, constraint.score / INFINITY, SELECT_NONNEGATIVE
+        )
         work = merged if merged is not None else work
     return work[node.index]
 
 
-# ---- assigning --------------------------------------------------------------------------------------------------
-
-
 def assign_instances(
-    ws: WorkingSet, collective: Resource, instances: list[Resource], max_total: int, max_per_node: int,
+    ws: WorkingSet,
+    collective: Resource,
+    instances: list[Resource],
+    max_total: int,
+    max_per_node: int,
 ) -> None:
     counts = collective.counts
     counts.clear()
@@ -104,8 +104,7 @@ def assign_instances(
         if not instance.provisional:
             continue
         node = _preferred_node(collective, instance, optimal)
-        if node is not None and _assign_early(ws, collective, instance, node, max_per_node,
-                                              max_total - assigned):
+        if node is not None and _assign_early(ws, collective, instance, node, max_per_node, max_total - assigned):
             assigned += 1
     for instance in instances:
         if not instance.provisional:
@@ -149,7 +148,12 @@ def _restore_tables(saved: list[tuple[Resource, dict[int, int]]]) -> None:
 
 
 def _assign_early(
-    ws: WorkingSet, collective: Resource, instance: Resource, current: Node, max_per_node: int, available: int,
+    ws: WorkingSet,
+    collective: Resource,
+    instance: Resource,
+    current: Node,
+    max_per_node: int,
+    available: int,
 ) -> bool:
     """Keep an instance where it is when its node would get one of the `available` instances at all."""
     score = instance.allowed.get(current.index)
@@ -176,7 +180,11 @@ def _assign_early(
 
 
 def _assign_instance(
-    ws: WorkingSet, collective: Resource, instance: Resource, prefer: Node | None, max_per_node: int,
+    ws: WorkingSet,
+    collective: Resource,
+    instance: Resource,
+    prefer: Node | None,
+    max_per_node: int,
 ) -> Node | None:
     _ban_unavailable(ws, collective, instance, max_per_node)
     chosen = assignment.assign(ws, instance, prefer, prefer is None)
@@ -193,7 +201,10 @@ def _ban_unavailable(ws: WorkingSet, collective: Resource, instance: Resource, m
         node = ws.nodes[index]
         top = collective.allowed.get(index)
         if (
-            instance.removed or not node_available(node) or top is None or top < 0
+            instance.removed
+            or not node_available(node)
+            or top is None
+            or top < 0
             or collective.counts.get(index, 0) >= max_per_node
         ):
             instance.allowed[index] = -INFINITY
@@ -236,7 +247,10 @@ def place_all(ws: WorkingSet, rsc: Resource) -> None:
 
 
 def keep_matching(
-    ws: WorkingSet, dependent: Resource, constraint: Colocation, values: dict[str | None, int],
+    ws: WorkingSet,
+    dependent: Resource,
+    constraint: Colocation,
+    values: dict[str | None, int],
 ) -> None:
     """Keep only the nodes whose attribute matches one of `values`. Their scores grow by what the primary had there."""
     allowed = dependent.allowed

@@ -36,9 +36,6 @@ from .instances import compare_instances, keep_matching
 NO_CHANCE = -1  # where nothing speaks for a promotion, nothing is promoted
 
 
-# ---- what agents say of nodes -----------------------------------------------------------------------------------
-
-
 def prefer_promising_nodes(ws: WorkingSet, clone: Resource) -> None:
     """Instances go where they may be promoted: before they are placed, promotion scores count as wishes for nodes, and the
     best of them as the instance's priority among its siblings. Counted once, however often the clone is placed."""
@@ -118,9 +115,6 @@ def _role(rsc: Resource, current: bool) -> Role:
     return max((part.role if current else part.next_role for part in _primitives(rsc)), default=Role.UNKNOWN)
 
 
-# ---- the election -----------------------------------------------------------------------------------------------
-
-
 class _Seats(msgspec.Struct):
     """How many promoted instances there may still be, in all and on each node."""
 
@@ -190,17 +184,29 @@ def _rank(ws: WorkingSet, clone: Resource) -> None:
     """Chances and the wishes of those who want to be with a promoted instance meet in the clone's scores of nodes; these
     are the instances' ranks. Equals: the higher present role first."""
     clone.merging = True
-    hopeful = [(instance, node) for instance in clone.children
-               if instance.sort_index >= 0 and (node := sole_node(instance, False)) is not None]
+    hopeful = [
+        (instance, node)
+        for instance in clone.children
+        if instance.sort_index >= 0 and (node := sole_node(instance, False)) is not None
+    ]
     for instance, node in hopeful:
         clone.allowed[node.index] = add_scores(instance.sort_index, clone.allowed.get(node.index, 0))
     for constraint in with_this(clone):
         if constraint.primary_role is Role.PROMOTED and has_influence(constraint):
-            merged = add_colocated_scores(ws, constraint.dependent, clone, clone.allowed, constraint,
-                                          constraint.score / INFINITY, SELECT_ACTIVE | SELECT_NONNEGATIVE)
+            merged = add_colocated_scores(
+                ws,
+                constraint.dependent,
+                clone,
+                clone.allowed,
+                constraint,
+                constraint.score / INFINITY,
+                SELECT_ACTIVE | SELECT_NONNEGATIVE,
+            )
             clone.allowed = clone.allowed if merged is None else merged
-    if any(constraint.role is Role.PROMOTED and (not constraint.ticket.granted or constraint.ticket.standby)
-           for constraint in clone.tickets):
+    if any(
+        constraint.role is Role.PROMOTED and (not constraint.ticket.granted or constraint.ticket.standby)
+        for constraint in clone.tickets
+    ):
         clone.allowed = dict.fromkeys(clone.allowed, -INFINITY)  # nothing is promoted without the ticket
     for instance, node in hopeful:
         instance.sort_index = clone.allowed.get(node.index, 0)
@@ -219,7 +225,11 @@ def _rank(ws: WorkingSet, clone: Resource) -> None:
 def _may_hold(rsc: Resource, clone: Resource, seats: _Seats) -> bool:
     """Whether the instance, and every member of it, can be promoted where it will be. What is not managed only stays so."""
     node = sole_node(rsc, False)
-    if node is None or node.index not in clone.allowed or not all(_may_hold(part, clone, seats) for part in rsc.children):
+    if (
+        node is None
+        or node.index not in clone.allowed
+        or not all(_may_hold(part, clone, seats) for part in rsc.children)
+    ):
         return False
     if not rsc.managed:
         return _role(rsc, True) is Role.PROMOTED
@@ -250,9 +260,6 @@ def _settle(rsc: Resource, role: Role, why: str) -> None:
         set_next_role(rsc, role, why)
     for child in rsc.children:
         _settle(child, role, why)
-
-
-# ---- who depends on a role --------------------------------------------------------------------------------------
 
 
 def _in_role(clone: Resource, constraint: Colocation) -> Iterator[tuple[Resource, str | None]]:

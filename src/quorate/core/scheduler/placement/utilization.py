@@ -66,7 +66,9 @@ def _fits(node: Node, needs: dict[str, int]) -> bool:
     return all(amount <= node.capacity.get(name, 0) for name, amount in needs.items())
 
 
-def colocated_resources(rsc: Resource, origin: Resource | None = None, found: list[Resource] | None = None) -> list[Resource]:
+def colocated_resources(
+    rsc: Resource, origin: Resource | None = None, found: list[Resource] | None = None
+) -> list[Resource]:
     """`rsc` and everything that mandatory colocations would put on its node."""
     origin = rsc if origin is None else origin
     found = [] if found is None else found
@@ -80,8 +82,10 @@ def colocated_resources(rsc: Resource, origin: Resource | None = None, found: li
     found.append(rsc)
     for constraint in this_with(rsc):
         primary = constraint.primary
-        if primary is not origin and constraint.score >= INFINITY and (
-            effect_of(rsc, primary, constraint, True) == Effect.LOCATION
+        if (
+            primary is not origin
+            and constraint.score >= INFINITY
+            and (effect_of(rsc, primary, constraint, True) == Effect.LOCATION)
         ):
             colocated_resources(primary, origin, found)
     for constraint in with_this(rsc):

@@ -98,20 +98,22 @@ class Node(msgspec.Struct, eq=False, kw_only=True):
     @property
     def is_guest(self) -> bool:
         """Hosted by a resource of the cluster (its connection has a container)."""
-        return self.kind is NodeKind.REMOTE and self.remote_resource is not None and (
-            self.remote_resource.container is not None
+        return (
+            self.kind is NodeKind.REMOTE
+            and self.remote_resource is not None
+            and (self.remote_resource.container is not None)
         )
 
     @property
     def is_remote(self) -> bool:
-        return self.kind is NodeKind.REMOTE and (
-            self.remote_resource is None or self.remote_resource.container is None
-        )
+        return self.kind is NodeKind.REMOTE and (self.remote_resource is None or self.remote_resource.container is None)
 
     @property
     def is_bundle_node(self) -> bool:
-        return self.is_guest and self.remote_resource is not None and (
-            self.remote_resource.parent is not None and self.remote_resource.parent.kind is ResourceVariant.BUNDLE
+        return (
+            self.is_guest
+            and self.remote_resource is not None
+            and (self.remote_resource.parent is not None and self.remote_resource.parent.kind is ResourceVariant.BUNDLE)
         )
 
     def __repr__(self) -> str:
@@ -384,7 +386,9 @@ class WorkingSet(msgspec.Struct, eq=False, kw_only=True):
     ordered_nodes: list[Node] = msgspec.field(default_factory=list)  # by name, numbers in it as numbers
     node_by_name: ByNodeName[Node] = msgspec.field(default_factory=ByNodeName)
     node_by_id: dict[str, Node] = msgspec.field(default_factory=dict)
-    resources: list[Resource] = msgspec.field(default_factory=list)  # top level, configured order, removed ones at the end
+    resources: list[Resource] = msgspec.field(
+        default_factory=list
+    )  # top level, configured order, removed ones at the end
     resource_by_id: dict[str, Resource] = msgspec.field(default_factory=dict)  # every resource, by id
     all_resources: list[Resource] = msgspec.field(default_factory=list)
     tickets: dict[str, Ticket] = msgspec.field(default_factory=dict)
@@ -436,7 +440,9 @@ class WorkingSet(msgspec.Struct, eq=False, kw_only=True):
     ledger: Ledger | None = None  # filled when asked for
     rooms: list[Room] | None = None  # what utilization each takes and leaves, filled when asked for
     next_action_id: int = 1
-    early_actions: list[tuple[str, Resource | None, Node, str]] = msgspec.field(default_factory=list)  # asked for by the status
+    early_actions: list[tuple[str, Resource | None, Node, str]] = msgspec.field(
+        default_factory=list
+    )  # asked for by the status
     acting: bool = False  # unpacking is over: demands become actions at once
     deferred_checks: list[tuple[Resource, Node, Operation]] = msgspec.field(default_factory=list)
     fence_actions: dict[str, Action] = msgspec.field(default_factory=dict)
@@ -482,7 +488,9 @@ class Action(msgspec.Struct, eq=False):
     extra: dict[str, str] = msgspec.field(default_factory=dict)  # parameters of the cluster's own
     before: list[Relation] = msgspec.field(default_factory=list)
     after: list[Relation] = msgspec.field(default_factory=list)
-    related: dict[int, tuple[Relation, ...]] = msgspec.field(default_factory=dict)  # id of what follows -> its `before` entries
+    related: dict[int, tuple[Relation, ...]] = msgspec.field(
+        default_factory=dict
+    )  # id of what follows -> its `before` entries
     reason: Said | None = None
     cancel_task: str | None = None
     runnable_before: int = 0

@@ -23,7 +23,7 @@ def split_key(key: str) -> tuple[str, str, int]:
     for marker in ("_confirmed-pre_notify_", "_confirmed-post_notify_", "_pre_notify_", "_post_notify_"):
         at = head.rfind(marker)
         if at > 0:
-            return head[:at], head[at + 1:], interval
+            return head[:at], head[at + 1 :], interval
     for task in ("migrate_to", "migrate_from"):
         if head.endswith("_" + task):
             return head[: -len(task) - 1], task, interval
@@ -34,13 +34,13 @@ def split_key(key: str) -> tuple[str, str, int]:
 def is_own_key(key: str, rsc_id: str) -> bool:
     """Whether the key is plainly that resource's: its id, a task in one word, an interval."""
     length = len(rsc_id)
-    return key.startswith(rsc_id) and key[length:length + 1] == "_" and key.count("_", length + 1) == 1
+    return key.startswith(rsc_id) and key[length : length + 1] == "_" and key.count("_", length + 1) == 1
 
 
 def split_own_key(key: str, rsc_id: str) -> tuple[str, int]:
     """(task, interval) of a key that is most likely the resource's own."""
     if is_own_key(key, rsc_id):
-        task, _, interval = key[len(rsc_id) + 1:].partition("_")
+        task, _, interval = key[len(rsc_id) + 1 :].partition("_")
         if interval.isdecimal():
             return task, whole(interval)
     _, task, number = split_key(key)

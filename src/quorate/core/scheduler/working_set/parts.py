@@ -164,7 +164,6 @@ def guest_connection_in(rsc: Resource) -> Resource | None:
     return None
 
 
-# ---- the kinds of resources ------------------------------------------------------------------------------------------
 # One table for all stages, so that none imports one after it. `pipeline` fills it.
 
 

@@ -30,7 +30,12 @@ class Role(enum.IntEnum):
 
 
 ROLE_TEXT = ("Unknown", "Stopped", "Started", "Unpromoted", "Promoted")
-DONE_TASK = {"start": "running", "stop": "stopped", "promote": "promoted", "demote": "demoted"}  # of a collective: all members have done it
+DONE_TASK = {
+    "start": "running",
+    "stop": "stopped",
+    "promote": "promoted",
+    "demote": "demoted",
+}  # of a collective: all members have done it
 
 
 class NodeKind(enum.Enum):
@@ -83,7 +88,6 @@ class MultipleActive(enum.Enum):
     BLOCK = "block"
 
 
-# ---- flags -----------------------------------------------------------------------------------------------------------
 # What an action is like, and how two of them are related: one bit for each.
 
 # action flags

@@ -72,8 +72,12 @@ _NodelistFn = CFUNCTYPE(None, c_uint64, _RingId, c_uint32, _Nodes, c_uint32, _No
 
 class _CpgModel(ctypes.Structure):
     _fields_ = [
-        ("model", c_int), ("deliver", _DeliverFn), ("confchg", _ConfchgFn), ("totem", _TotemFn), ("flags", c_uint),
-    ]  # fmt: skip
+        ("model", c_int),
+        ("deliver", _DeliverFn),
+        ("confchg", _ConfchgFn),
+        ("totem", _TotemFn),
+        ("flags", c_uint),
+    ]
 
 
 class _QuorumModel(ctypes.Structure):
@@ -227,8 +231,12 @@ class QuorumHandle(_Handle):
         self._library.quorum_finalize.argtypes = [c_uint64]
         self._library.quorum_trackstart.argtypes = [c_uint64, c_uint]
         self._library.quorum_model_initialize.argtypes = [
-            POINTER(c_uint64), c_int, c_void_p, POINTER(c_uint32), c_void_p,
-        ]  # fmt: skip
+            POINTER(c_uint64),
+            c_int,
+            c_void_p,
+            POINTER(c_uint32),
+            c_void_p,
+        ]
 
     def open(self) -> None:
         kind = c_uint32(0)

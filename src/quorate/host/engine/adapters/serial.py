@@ -19,7 +19,6 @@ from collections.abc import Sequence
 
 from . import Link, LinkError
 
-# ---- COBS frames -----------------------------------------------------------------------------------------------------
 # Frames on a byte stream that may lose and damage bytes: COBS with a checksum, zero bytes between frames.
 # Source: Cheshire and Baker, Consistent Overhead Byte Stuffing (1997). The checksum (CRC-32) keeps line noise from the cipher;
 # authenticity is not its business. A frame that is damaged is dropped and counted, the next zero starts afresh.
@@ -89,9 +88,6 @@ class CobsDecoder:
             rest = b""
         self._buffer = bytearray(rest)
         return payloads
-
-
-# ---- the link --------------------------------------------------------------------------------------------------------
 
 
 _QUEUE_BYTES_MAX = 16 * 1024

@@ -20,7 +20,6 @@ from quorate.model.ids import SECOND
 
 from . import Link, LinkError
 
-# ---- runs of datagrams -----------------------------------------------------------------------------------------------
 # Several datagrams to one place in one system call: the kernel cuts them apart again (`UDP_SEGMENT` in man 7 udp).
 # All datagrams of a run have the same size; the last one may be smaller. The receiver sees single datagrams. With packets of 1,400 bytes,
 # a call for each of them costs more than everything else that the engine does for them.
@@ -70,9 +69,6 @@ def send_run(by: socket.socket, run: bytes, size: int, place: tuple[str, int]) -
             return False
         raise
     return True
-
-
-# ---- the link --------------------------------------------------------------------------------------------------------
 
 
 _RECEIVE_BUFFER = 4 * 1024 * 1024
@@ -148,7 +144,9 @@ class UdpLink:
     def sender_at(self, address: str) -> int | None:
         """The peer whose address this is, or else was until the settings are settled."""
         peer = self._senders.get(address)
-        return peer if peer is not None else next((former for former in self._ways if self.is_from(former, address)), None)
+        return (
+            peer if peer is not None else next((former for former in self._ways if self.is_from(former, address)), None)
+        )
 
     def is_from(self, peer: int, address: str) -> bool:
         return any(address == place for place, _ in self._ways.get(peer, ()))

@@ -22,7 +22,6 @@ SENTENCES: Mapping[str, str] = {
     "set-wait-for-all": "请在 [quorum] 下设置 wait_for_all = true",
     "grace-short": "manager_grace_ms（{grace_ms}）小于 token_ms（{token_ms}）：管理进程重新启动可能导致节点被断电",
     "longer-grace": "请使用 {grace_ms} 或更大的值",
-    # ---- what services are bound to
     "bound-to-device": "{service} 只能与隔离设备 {device} 一起运行，或在其之后启动：设备没有响应时，{service} 会被停止",
     "unbind": "隔离不需要约束：设备在任何节点上都能工作。请删除该约束",
     "starts-before-disk": "{service} 的 {path} 位于 {disk} 的文件系统上，但没有任何设置使它等待挂载完成：它可能在空目录上启动",

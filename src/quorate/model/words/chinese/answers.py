@@ -13,7 +13,6 @@ SENTENCES: Mapping[str, str] = {
     "none-written": "您写的内容中没有令牌：请只发回一个令牌，不要包含其他内容",
     "several-written": "您写的内容中有多个令牌：请只发回一个令牌，不要包含其他内容",
     "no-key": "此节点没有用于检查答复的密钥；请询问另一个节点",
-    # ---- to commands that take a node for gone
     "alive-unless-fenced": "{node} 仍在运行：{sign}。未做任何更改。{remedy}。或者先将其断电：stonith_admin --fence {node}",
     "alive-unless-forced": "{node} 仍在运行：{sign}。未做任何更改；请先在该节点上停止集群软件（`quorate stop`），或使用 --force",
 }

@@ -7,7 +7,6 @@ from collections.abc import Mapping
 SENTENCES: Mapping[str, str] = {
     "lines": "{sentences:lines}",
     "mistake": "{where} {problem}",
-    # ---- what cannot be changed so
     "unknown": "没有 {what} {name}；{there}",
     "did-you-mean": "您是指 {name} 吗？",
     "there-are": "现有：{names:row}",
@@ -27,7 +26,6 @@ SENTENCES: Mapping[str, str] = {
     "for-life": "集群名称不能更改",
     "write-votes": "请写成 votes.NODE=NUMBER",
     "of-machine": "{name} 属于各台机器；请写入该机器的 quorate.toml，然后重新启动节点",
-    # ---- what a change comes to
     "node-added": "添加节点 {node}（id {id}）：{places:row}",
     "address-on": "{link} 上的 {address}",
     "node-removed": "移除节点 {node}",
@@ -42,7 +40,6 @@ SENTENCES: Mapping[str, str] = {
     "`quorate arbiters --try` 显示它的答复",
     "arbiter-values": "仲裁器 {arbiter}：{values:row}",
     "arbiter-removed": "移除仲裁器 {arbiter}",
-    # ---- votes
     "quorum-lost": "在线节点将只有 {total} 票中的 {votes} 票，而需要 {needed} 票",
     "votes": "票数：{total}，需要其中 {needed} 票；{who}",
     "votes-before": "票数：{total}，需要其中 {needed} 票（之前：{of} 票中的 {before} 票）；{who}",

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    # ---- the verdict: what is down
     "not-joined": "{node} 尚未加入集群，它显示的内容可能已过时。请查询其他节点",
     "nodes-hidden": "您无权查看节点的状态（访问控制列表），因此这里无法说明哪些服务在运行",
     "found-twice": "{name} 同时在 {nodes:listed} 上运行，但它只能运行一份：数据可能已损坏",
@@ -55,7 +54,6 @@ SENTENCES: Mapping[str, str] = {
     "failed-before": "{runs}{names:several} 以前在 {nodes:several} 上失败过{barred}",
     "more-time": "如果只是需要更长时间，请延长其启动超时（该节点上的 `quorate doctor` 会给出方法），然后清除失败记录",
     "barred": "。清除失败记录之前，{nodes:several} 无法接管",
-    # ---- why something is down
     "because": "{problem}。{why:begun}",
     "since-minutes": "{problem}。开始于 {minutes} 分钟前",
     "since-hours": "{problem}。开始于 {hours} 小时前",
@@ -78,7 +76,6 @@ SENTENCES: Mapping[str, str] = {
     "promotion-refused": "它的代理不允许提升任何节点；节点的日志会说明原因",
     "not-tried": "{nodes:several} 已关闭，在那里没有已知的失败",
     "forbidden": "约束、失败记录或节点状态使它无法在任何节点上运行",
-    # ---- the verdict: what the next loss would take down
     "question": "关于 {nodes:several} 的问题正在等待回答",
     "unwatched": "集群处于维护状态：不启动、不停止，也不监控任何服务",
     "perhaps-twice": "无法确定 {names:several} 是否也在 {nodes:several} 上运行：它的监控在那里失败{why}",
@@ -104,7 +101,6 @@ SENTENCES: Mapping[str, str] = {
     "next-configured": "按照配置，{names:several} 只能在 {nodes:several} 上运行",
     "next-crowded": "如果失去 {lost}，{node} 需要 {needs} GiB 内存，但只有 {has} GiB：{names:several} 将在那里启动",
     "unmanaged": "{names:several} 不受管理：失败后不会重新启动",
-    # ---- the verdict: the rest
     "all-run": "所有服务都在运行。",
     "and-all-run-once": "。所有服务都在运行，但现在失败的服务可能要等此事解决后才会重新启动",
     "and-all-run": "。所有服务都在运行",
@@ -121,21 +117,18 @@ SENTENCES: Mapping[str, str] = {
     "nothing": "集群工作正常。尚未配置任何服务",
     "none-wanted": "{names:several} 已被有意停止，目前没有其他服务需要运行",
     "well": "一切正常：{services} 个服务在运行，{nodes} 个节点在线",
-    # ---- a resource
     "disabled": "有人停用了它（target-role）",
     "blocked": "失败之后集群不再处理它，直到清除失败记录",
     "failed-there": "{operation} 在 {nodes:several} 上失败：{last}{reason}",
     "last-there": "最后一次在 {node} 上，",
     "where-unknown": "它可能仍在 {nodes:listed} 上运行，但无法看到那里",
     "nowhere": "它目前没有在任何节点上运行",
-    # ---- questions
     "takeover": "{node} 失联。是否接管它的服务？",
     "takeover-refused": "{node} 失联，并且有人已拒绝接管。仍要接管它的服务吗？",
     "is-off": "{node} 是否已断电？",
     "say-now": "立即接管",
     "say-no": "不接管",
     "say-off": "是的，{node} 确实已断电",
-    # ---- incidents
     "incident-lost": "{node} 失联",
     "incident-fenced": "{node} 失联并已被隔离",
     "incident-fencing": "{node} 失联，正在被隔离",
@@ -164,7 +157,6 @@ SENTENCES: Mapping[str, str] = {
     "mark-promote": "{resource} 已升为主实例",
     "mark-demote": "{resource} 已降为从实例",
     "mark-return": "{node} 已恢复",
-    # ---- why
     "why-nowhere": "{name} 没有运行，目前没有节点可以启动它",
     "why-will-start": "{name} 尚未运行，集群将在 {nodes:listed} 上启动它",
     "why-stays": "{name} 运行在 {nodes:listed} 上，并会留在那里",

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    # ---- what Corosync cannot do
     "no-serial": 'Corosync 没有串行链路：请删除 {links:row}，或使用 engine = "heartbeat"',
     "no-udp": "Corosync 至少需要一条 udp 链路：请在 [[links]] 下添加",
     "no-first-link": "Corosync 没有链路 0 就无法启动：请保留编号为 0 的链路，必要时更改它的地址",
@@ -14,7 +13,6 @@ SENTENCES: Mapping[str, str] = {
     "link-moved": (
         "没有其他链路承载集群时，Corosync 不能更改链路 {links:row} 的地址或端口；请先添加一条链路，或在所有节点上重新启动 Corosync"
     ),
-    # ---- the form of the file
     "nameless-section": "有一个没有名称的段",
     "too-deep": "段嵌套过深；缺少一个右花括号",
     "lone-brace": "这个右花括号没有对应的左花括号",
@@ -23,7 +21,6 @@ SENTENCES: Mapping[str, str] = {
     "no-utf8": "这是 UTF-16，Corosync 无法读取",
     "unseen": "该行含有 {characters:row}，Corosync 会将其当作字母",
     "marked": "它前面有字节顺序标记，因此 Corosync 不识别该行",
-    # ---- totem
     "other-cluster": "是 {name!r}，而 quorate.toml 中是 {wanted!r}",
     "other-transport": "{transport} 既没有加密，也不支持多条链路",
     "no-encryption": "没有加密：能访问该网络的任何人都可以冒充节点",
@@ -49,7 +46,6 @@ SENTENCES: Mapping[str, str] = {
         "如果一条链路的网络接口被关闭，即使另一条链路正常，健康的节点也可能丢失：Corosync 最多需要 {needed_ms} 毫秒才只用另一条，"
         "而 {together_ms} 毫秒后节点即视为丢失"
     ),
-    # ---- nodes and links
     "nameless-node": "没有 name 或没有 nodeid",
     "node-missing": "缺少 quorate.toml 中的节点 {node}",
     "other-id": "节点 {node} 的 nodeid 是 {id}，而 quorate.toml 中是 {wanted}",
@@ -59,22 +55,18 @@ SENTENCES: Mapping[str, str] = {
     "other-port": "链路 {link} 在 quorate.toml 中的端口是 {port}，此处是 {here}",
     "other-address": "ring{number}_addr 是 {here}，而 quorate.toml 的链路 {link} 上是 {address}",
     "address-missing": "缺少 ring{number}_addr，而 quorate.toml 的链路 {link} 上是 {address}",
-    # ---- quorum
     "no-provider": "没有它，Corosync 不报告环的成员",
     "two-node-here": "是 1，而 quorate.toml 中是 false：Corosync 的意见只能否决",
     "two-node-there": "是 0，而 quorate.toml 中是 true：Corosync 的意见只能否决",
     "two-node-decided": "不是 1：一个节点丢失后，votequorum 也会停止另一个节点，无论仲裁者或平局决定者怎么说",
-    # ---- a Corosync that runs
     "runs-open": "它在没有加密的情况下运行（totem.crypto_cipher）：能访问该网络的任何人都可以冒充节点",
     "runs-short": (
         "它在 {together_ms} 毫秒后即将节点视为丢失（token {token}，consensus {consensus}），短于管理进程能保证的时间："
         "token_ms = {token_ms}"
     ),
-    # ---- the key
     "key-open": "其他用户可以读取或写入它（模式 {mode}）",
     "key-of-other": "属于用户 {owner}",
     "key-length": "长度为 {size} 字节，而 Corosync 要求 {least} 到 {most} 字节",
-    # ---- what to do
     "write-name": "请写 NAME {{",
     "remove-brace": "请删除它",
     "add-brace": "请添加右花括号",

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    # ---- operations
     "no-kind": "未知操作 {kind!r}；可用操作：{kinds:row}",
     "needs-xml": "{kind} 需要 XML",
     "not-possible": "无法执行 {kind}：{problem}",
@@ -30,7 +29,6 @@ SENTENCES: Mapping[str, str] = {
     "root-stays": "根元素不能移除",
     "root-rests": "根元素不能移动",
     "erase-by-force": "清除全部配置需要 --force",
-    # ---- patch sets
     "no-patch": "<{element} format={format}> 不是第 2 版补丁集",
     "patch-version": "补丁集的 <source> 中有内容不是版本号",
     "patch-older": "更新早于现有配置：更新从 {start} 开始，现有配置的版本是 {present}",
@@ -39,7 +37,6 @@ SENTENCES: Mapping[str, str] = {
     "patch-nothing": "无法应用补丁集：{path} 处没有内容",
     "patch-path": "第 {line} 行：<change operation={operation!r}> 没有 path",
     "patch-operation": "第 {line} 行：未知的补丁操作 {operation!r}",
-    # ---- access lists
     "acl-create": "用户 {user!r} 无权创建此元素",
     "acl-delete": "用户 {user!r} 无权删除此元素",
     "acl-move": "用户 {user!r} 无权移动此元素",
@@ -52,12 +49,10 @@ SENTENCES: Mapping[str, str] = {
         "访问控制列表中的 {xpath!r} 在每个节点上都可能耗时过长，因此不执行此搜索：用它授权则不授予任何权限，用它拒绝则拒绝一切；"
         "请使用元素名称和属性条件，例如 //nvpair[@name='passwd']"
     ),
-    # ---- name-value pairs
     "no-resource": "没有资源 {resource!r}",
     "list-resources": "`crm_resource --list` 列出所有资源",
     "several-pairs": "有多个名为 {name!r} 的键值对：{ids:row}",
     "tell-which": "请用 id 或所在的集合指明是哪一个",
-    # ---- documents
     "too-large": "XML 有 {size} 字节",
     "size-bound": "上限是 {most} 字节",
     "not-xml": "不是格式正确的 XML：{error}",
@@ -74,7 +69,6 @@ SENTENCES: Mapping[str, str] = {
     "give-cib": "请给出完整的 CIB，如 `cibadmin --query` 的输出",
     "no-configuration": "CIB 没有 <configuration> 元素",
     "add-configuration": "请添加 <configuration>，其中包含 crm_config、nodes、resources 和 constraints",
-    # ---- the schema
     "schema-missing": "缺少 validate-with",
     "schema-unknown": "validate-with 是 {schema!r}，没有这样的 schema",
     "set-schema": '请设置 validate-with="pacemaker-3.9"',
@@ -104,7 +98,6 @@ SENTENCES: Mapping[str, str] = {
     "请每次只在一个节点上使用该存储（docs/compatibility.md）",
     "needs-dlm": "{what} 通常需要 DLM，而 DLM 不受支持；请每次只在一个节点上使用该存储（docs/compatibility.md）",
     "in-bundle": "不支持 rkt 的 bundle 内的资源；请使用 podman 或 docker",
-    # ---- values of attributes
     "value": "{name}={value!r} 无效",
     "must-be": "{name} 必须是{kind}",
     "one-of": "以下之一：{values:row}",
@@ -117,7 +110,6 @@ SENTENCES: Mapping[str, str] = {
     "a-score": "分数：整数、INFINITY 或 -INFINITY",
     "a-port": "一个端口或范围 PORT-PORT",
     "devices": "以逗号分隔的设备名",
-    # ---- conditions of elements
     "template-and-class": "同时有 template 和 class 或 type；请只保留其一",
     "needs-class": "必须有 class 和 type",
     "needs-class-or-template": "必须有 class 和 type，或者 template",
@@ -153,11 +145,9 @@ SENTENCES: Mapping[str, str] = {
     "port-or-range": "必须有 port 或 range 之一",
     "one-source": "必须有 source-dir 或 source-dir-root 之一",
     "masters": "同时有 masters 和 promoted-max；请保留 promoted-max",
-    # ---- what names a node
     "a-level": "隔离级别",
     "a-constraint": "约束",
     "a-device": "隔离设备（{parameter}）",
-    # ---- secrets
     "secret-resource": "{name!r} 不能是资源的名称：允许字母、数字和 _ . : @ + -，最多 128 个字符",
     "secret-parameter": "{name!r} 不能是参数的名称：允许字母、数字和 _ . : @ + -，最多 128 个字符",
     "secret-long": "该值超过 {most} KiB",

@@ -30,7 +30,6 @@ SENTENCES: Mapping[str, str] = {
     "see-node": "查看它是否已关机，或者只是从这里无法到达",
     "service-silent": "{node} 正常，但它的服务 {service} 没有响应",
     "see-service": "查看该节点上的服务",
-    # ---- the file that says what to look at
     "print-example": "`quorate detect --example` 会输出一个示例文件",
     "many-nodes": "{count} 个节点",
     "list-nodes": "请在 [[nodes]] 下列出 1 到 {most} 个",

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    # ---- nodes that cannot be fenced
     "unfenceable": "无法隔离节点 {node}：{why}；{remedy}",
     "not-listed": "没有设备在 pcmk_host_list 或 pcmk_host_map 中包含它",
     "name-it": "请在能隔离它的设备的 {option} 中写明 {node}，或给它一个自己的设备",
@@ -13,12 +12,10 @@ SENTENCES: Mapping[str, str] = {
     "let-run": "请允许另一个节点运行隔离 {node} 的设备",
     "no-level": "它的隔离级别都不能起作用（缺少设备，或设备不能隔离它）",
     "name-in-levels": "请在它的级别中写明能关闭 {node} 的设备",
-    # ---- fencing levels
     "level-passed": "{level}：{device} 不是已启用的隔离设备，因此跳过此级别",
     "level-index": "{level}：index={index} 必须在 1 到 {most} 之间",
     "level-pattern": "{level}：target-pattern={pattern} 不是正则表达式：{error}",
     "level-fails": "{device} 在 {node} 的隔离级别中，但它的 pcmk_host_list 或 pcmk_host_map 中没有该节点，因此此级别会失败",
-    # ---- devices that end nobody
     "ends-nobody": "{devices:row} 会确认隔离成功，却不会使节点停止",
     "give-one-that-ends": "请给 {node} 一个能关闭它的设备",
     "of-device": "{device}：{what}",
@@ -35,7 +32,6 @@ SENTENCES: Mapping[str, str] = {
         "{agent} 只断开磁盘，失联的节点仍保留它的地址，因此不使用此设备：有些节点上没有看门狗检查这一点。请在那里安装 watchdog "
         "软件包，并把代理的脚本 {agent}_check 链接到 /etc/watchdog.d，或使用能关闭节点的设备"
     ),
-    # ---- options
     "no-node": "{device}：没有节点 {node}（pcmk_host_list、pcmk_host_map）；这里应写节点名称，而不是地址",
     "no-time": "{device}：{option}={value} 不是时间；使用 {instead}",
     "monitor-timeout": "其监控操作的 timeout",

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    # ---- times
     "no-watchdog": "使用磁盘隔离而没有看门狗：不能读取信箱的节点永远无法确定已关闭",
     "set-watchdog": "请在每个节点的 [watchdog] 下设置 `device`",
     "watchdog-hasty": "{watchdog_ms} ms 的看门狗会误伤正常的节点",
@@ -22,7 +21,6 @@ SENTENCES: Mapping[str, str] = {
     "longer-timeout": "请使用 1000 或更大的值",
     "watchdog-slow": "看门狗等待 {watchdog_ms} ms，远长于管理进程允许的停顿时间（{stall_ms} ms）：没有电源隔离的接管要等待它",
     "shorten-watchdog": "请减小 [watchdog] 下的 timeout_ms",
-    # ---- what stands on the disk; these follow the name of the place
     "wrong-size": (
         "大小不对：{size} 字节，而 {slots} 个 {block} 字节的槽位需要 {needed} 字节；请重新给它整个设备，或用 `quorate disk init` 新建"
     ),
@@ -43,18 +41,15 @@ SENTENCES: Mapping[str, str] = {
     "other-blocks": (
         "写明的块大小是 {block} 字节，而头部是 {of_header} 字节；确认该节点已关闭后，用 `quorate disk init --slot NODE` 重新建立该槽位"
     ),
-    # ---- places
     "slot": "{node} 的槽位{fault}",
     "own-slot": "本节点自己的槽位{fault}",
     "not-found-again": "写入本节点槽位的内容没有在那里找到：它{fault}",
     "box": "本节点的信箱{fault}",
-    # ---- the disk does not work
     "write-hangs": "磁盘的一次写入已持续 {since_ms} ms 未完成",
     "read-hangs": "磁盘的一次读取已持续 {since_ms} ms 未完成",
     "too-slow": "对仲裁器的 timeout_ms 来说，磁盘太慢",
     "lags": "读取到的是上一次写入之前的内容：磁盘或缓存滞后",
     "foreign": "另一台机器在写入本节点的槽位：两个节点的 id 相同，或一个节点运行了两次；请给每个节点自己的 id，然后重新启动本节点",
-    # ---- who holds the lease
     "nobody-holds": "没有节点持有它",
     "held": "{node} 持有它（第 {term} 任期）",
     "held-until": "{node} 持有它（第 {term} 任期）；如果不续租，它将在 {rest_ms} ms 后到期",
@@ -70,14 +65,12 @@ SENTENCES: Mapping[str, str] = {
     "stale": "{node} 曾以谱系 {lineage} 的第 {epoch} 版来过，比谱系 {asked_lineage} 的第 {asked_epoch} 版新",
     "newer-question": "已被更新的询问取代",
     "own-node": "{node} 必须在自己的节点上询问；这里是 {here}",
-    # ---- other nodes on the disk
     "peer-unknown": "尚不知道 {node} 是否在写入磁盘",
     "peer-silent": "{node} 没有写入磁盘",
     "peer-lives": "{node} 的心跳已消失，但它仍在写入磁盘；{manager}",
     "manager-silent": "它的管理进程没有响应",
     "sees": "它能看到 {nodes:row}",
     "sees-nobody": "它看不到任何节点",
-    # ---- letters, by which a node is ended
     "being-ended": "本节点正因磁盘上的信件而关闭",
     "letter-by": "法定磁盘上由节点 {node} 写入的信件：{cause}",
     "letter": "法定磁盘上的信件：{cause}",

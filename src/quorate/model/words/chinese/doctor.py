@@ -25,7 +25,6 @@ SENTENCES: Mapping[str, str] = {
     "arbiter": "{file}：仲裁器 {arbiter}",
     "place-on-node": "{node}，{place}",
     "nodes": "{nodes:listed}",
-    # ---- fencing
     "no-fencing": "没有配置隔离设备。没有响应的节点无法被关闭，因此没有人知道它是否仍在写入；所以不会启动任何服务，也不会接管任何服务",
     "configure-devices": _KINDS,
     "configure-devices-later": "集群运行之后，" + _KINDS,
@@ -70,7 +69,6 @@ SENTENCES: Mapping[str, str] = {
     "head-start-unknown": _LEAD + "需要时间：两者可能都被关闭",
     "lengthen-lead": "使先机长于设备所需的时间",
     "lengthen-lead-not-delays": "去掉设备的延迟（它们会取代先机），并使先机长于设备所需的时间",
-    # ---- quorum and arbiters
     "policy-overrides-arbiter": "no-quorum-policy={policy} 让仲裁器已拒绝的一侧继续运行，而且没有任何机制将其关闭",
     "stop-side": "让没有达到法定票数的一侧停止",
     "policy-ignore-unfenced": _IGNORED + "，而且没有隔离来终止其他部分：服务会同时运行两份",
@@ -81,7 +79,6 @@ SENTENCES: Mapping[str, str] = {
     "arbiter-objects-only": "{names:listed} 无法在两个节点之间做出决定：两个节点都可能到达它，于是两者都提供服务",
     "arbiter-delays-only": "{names:listed} 无法在两个节点之间做出决定：延迟不能保证安全，最终两者都会提供服务",
     "add-defence": "配置隔离，或者配置一次只授权一侧的仲裁器来代替 two_node：两个节点之外的锁服务（`quorate-arbiter`）、仲裁磁盘或见证机",
-    # ---- paths
     "shared-path": "心跳链路 {one} 和 {other} 会同时中断：{why}",
     "same-network": "两者都在网络 {network} 中，因此内核通过同一块网卡发送，并经过同一台交换机",
     "same-card": "两者都经过网卡 {card}，因此使用同一根网线",
@@ -93,7 +90,6 @@ SENTENCES: Mapping[str, str] = {
     "arbiter-is-node": "仲裁器 {arbiter}（{host}）就是 {node} 本身：{node} 失联时，仲裁器也随之失去，其他节点会停止",
     "use-gateway": "使用第三台机器，例如网关",
     "use-third-machine": "使用集群之外的第三台机器",
-    # ---- times
     "watchdog-wait-unused": "stonith-watchdog-timeout 不起作用：两个节点都可以单独继续运行（two_node 或 no-quorum-policy=ignore），"
     "因此谁也不能指望对方已停止",
     "add-device-or-arbiter": "配置隔离设备，或者配置参与投票的仲裁器来代替 two_node",
@@ -114,7 +110,6 @@ SENTENCES: Mapping[str, str] = {
     "drill-again": "请在允许短暂中断时演练一次",
     "zones-differ": "各节点的时区不同（{zones}）：带日期的规则按 DC 的时区计算，更换 DC 后切换时间会改变",
     "one-zone": "为所有节点设置同一时区；运行中的节点会自动采用",
-    # ---- services that are down, or would be
     "services": "{names:several}",
     "mend-service": "先排除原因，再清除失败记录。节点的日志中有代理的全部输出",
     "wait-for-start": "请等待一分钟。如果届时仍未启动，请查看集群的计划",
@@ -130,7 +125,6 @@ SENTENCES: Mapping[str, str] = {
     "see-ticket": "请在另一个站点上确认它持有该票据",
     "after-fencing": "请等待隔离结束。如果节点之后仍然关闭，请打开它",
     "manage-again": "如果工作已经结束，请让集群重新管理这些服务",
-    # ---- services
     "address-twice": "{names:listed} 使用同一个地址 {address}：它们可能在两个节点上运行，两个节点都会响应该地址；"
     "其中一个停止时，另一个也会失去地址",
     "remove-second-address": "为其中一个换用别的地址，或将其删除",
@@ -154,7 +148,6 @@ SENTENCES: Mapping[str, str] = {
     "interleave": "让每个实例只等待同一节点上的相邻实例",
     "no-stickiness": "{names:several} 没有设置 resource-stickiness：节点恢复后它们可能会移到那里，而每次移动都会造成中断",
     "let-stay": "让服务留在当前运行的位置",
-    # ---- what runs
     "disk-full": "{directory} 所在的磁盘已使用 {percent} %，剩余 {megabytes} MB。磁盘写满后，配置更改会在一段时间后被拒绝，"
     "在那里写入的服务会失败",
     "run-directory-full": "运行目录 {directory} 所在的文件系统已满或即将写满：剩余 {kilobytes} KiB 和 {inodes} 个 inode。"
@@ -214,7 +207,6 @@ SENTENCES: Mapping[str, str] = {
     "compare-settings": "比较两个文件，并重新启动设置错误的节点",
     "accepted-unknown": "{name!r} 被标记为已接受，但不存在这样的检查结果",
     "correct-accepted": "在 [doctor] 下更正或删除它；`quorate doctor --codes` 会列出名称",
-    # ---- storage sets
     "set-without-home": "存储集 {name} 没有归属控制器，因此发生接管时不会有通知，也无法归还",
     "give-home": "指定它的归属控制器",
     "no-claim": "{node} 停止响应时，没有资源收回它的磁盘：如果它恢复运行，仍可能写入尚未在别处启动的存储集",
@@ -230,7 +222,6 @@ SENTENCES: Mapping[str, str] = {
     "shorten-hold": "缩短 hold_limit；或者在每个客户端上延长超时时间（/sys/block/DISK/device/timeout），并接受此检查结果",
     "port-slow": "{monitor} 要经过 {patience_ms:seconds} 才判定 {port} 已失效，在此期间存储集仍使用失效的端口",
     "look-twice": "让它在一秒内检查两次",
-    # ---- nodes that leave, or rest for a moment
     "cost": "{left}：{losses}",
     "members-left": "此后 {nodes} 个节点中还剩 {members} 个",
     "nobody-left": "此后没有剩余节点",
@@ -240,7 +231,6 @@ SENTENCES: Mapping[str, str] = {
     "more": "其他 {count} 个",
     "just-coming": "{nodes:row} 正在加入集群",
     "reload-costs-quorum": "没有 {node}，集群会暂时没有法定票数，服务可能停止；请启动离线的节点",
-    # ---- promises to self-fence
     "self-fencing": "没有隔离设备响应时，故障转移大约需要 {seconds} 秒。代价是：{promises:clauses}",
     "mind-resets": "如果可以接受，无需处理。如果数据库必须正常停止、宿主机负载很高，或者一台交换机重启就会中断所有心跳链路，"
     "请设置更长的 failover-time",

@@ -32,6 +32,5 @@ SENTENCES: Mapping[str, str] = {
     "done": "已完成",
     "done-idle": "已完成，集群已执行完毕",
     "done-busy": "已完成，集群仍在执行",
-    # ---- what it costs that nodes leave
     "kept-by-arbiters": "{left}；由 {arbiters:listed} 的投票保持法定票数",
 }

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    # ---- the file
     "no-file": "没有密钥文件",
     "make-or-fetch": "请用 `quorate keygen` 生成集群的密钥，或用 `quorate join` 获取",
     "make-this-remote": "在集群节点上，`quorate remote-key NAME` 可生成这台机器的密钥",
@@ -20,7 +19,6 @@ SENTENCES: Mapping[str, str] = {
     "too-long": "对密钥文件来说太长；这是其他文件",
     "no-key-file": "不是密钥文件",
     "make-or-copy": "请用 `quorate keygen` 生成，或重新复制",
-    # ---- who may read it
     "open": "其他用户可以读取或写入它（模式 {mode}）",
     "close": "请执行 `chmod 0600 {file}`；如果可能有人读取过，请生成新密钥",
     "mode-open": "模式 {mode} 允许其他用户访问密钥",
@@ -28,7 +26,6 @@ SENTENCES: Mapping[str, str] = {
     "of-other": "属于用户 {owner}",
     "give-to-root": "请用 chown 将它改为属于 root",
     "chown": "请执行 `chown root:root {file}`",
-    # ---- the keys in it
     "none": "此文件中没有密钥",
     "make": "请用 `quorate keygen` 生成",
     "damaged": "这不是 quorate 的密钥，或者已损坏",
@@ -37,7 +34,6 @@ SENTENCES: Mapping[str, str] = {
     "remove-one": "请删除其中一个",
     "too-many": "有 {count} 个密钥，而最多允许 {most} 个",
     "remove-oldest": "请删除最旧的密钥",
-    # ---- of a remote node
     "of-cluster": "这是整个集群的密钥",
     "not-of-remote": "这不是远程节点的密钥，或者已损坏",
     "make-remote-anew": "请在集群节点上用 `quorate remote-key NAME` 重新生成该文件",

@@ -5,12 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    # ---- parts of sentences
     "names": "{names:row}{more}",
     "row": "{names:row}{more}",
     "and-more": "，另有 {count} 个",
     "no-answer": "没有响应",
-    # ---- the top of a status
     "fencing-off": "隔离已关闭（stonith-enabled=false）：失联的节点未经证实就被视为已断电",
     "quorum-ignored": "法定票数被忽略（no-quorum-policy=ignore）：只有隔离能防止两侧同时提供服务",
     "forked": "配置已分叉：在没有法定票数时写入，位置：{where}",
@@ -78,7 +76,6 @@ SENTENCES: Mapping[str, str] = {
         "{device} 曾报告 {node} 已关闭，而 {node} 仍在运行：在它真正隔离过 {node} 之前，不用它隔离失联的节点。"
         "请修复它，然后在 {node} 在线时测试：stonith_admin --reboot {node}"
     ),
-    # ---- the cluster waits
     "scheduler-fails": "{node} 上的调度器持续失败：不会启动、迁移或恢复任何服务。\n"
     "原因可能是配置的某次更改：`quorate history` 列出所有更改。最近的错误：{error}",
     "slowed-down": (
@@ -115,7 +112,6 @@ SENTENCES: Mapping[str, str] = {
         "如果在运行，请修复这里与那里之间的网络（`quorate links`）；如果已关闭，请启动。"
         "只有确定太多节点已关闭且无法恢复时，才用剩下的节点建立新集群（docs/operations.md）"
     ),
-    # ---- what a node held waits
     "engine-expected": "{node} 有响应，但它的集群引擎已退出：最多等待 {seconds} 秒让它重新启动，暂不接管它的服务",
     "takeover-asked": (
         "{node} 失联{held}；是否接管它的服务需要人工决定。\n请查看 {node} 是否仍在提供服务，然后决定。"
@@ -147,7 +143,6 @@ SENTENCES: Mapping[str, str] = {
         "{node} 离开集群时 {services} 仍在那里运行：没有人监控它们，也不会在别处启动。\n"
         "请重新启动 {node} 的集群软件；如果确定它已断电，请确认：`{command}`"
     ),
-    # ---- 节点仍在运行，但不在集群中
     "life-key": "在链路 {link} 上收到来自 {address} 的数据包，使用的密钥与本集群不同",
     "life-engine": "在链路 {link} 上收到来自 {address} 的数据包，属于另一种集群引擎",
     "life-packets": "在链路 {link} 上收到来自 {address} 的集群软件数据包，但这里无法使用",
@@ -156,8 +151,7 @@ SENTENCES: Mapping[str, str] = {
     "life-refuses": "它的机器在 {address} 有响应，但那里不接收心跳",
     "life-answers": "它的机器在 {address} 有响应，但收不到它的心跳",
     "mend-key": (
-        "请把密钥文件（/etc/quorate/authkey）从正在运行服务的节点复制到另一个节点，然后在那里运行 "
-        "`quorate key reload`"
+        "请把密钥文件（/etc/quorate/authkey）从正在运行服务的节点复制到另一个节点，然后在那里运行 `quorate key reload`"
     ),
     "mend-engine": "请在所有节点的 quorate.toml 中把 `engine` 设为相同的值，并在修改过的节点上重新启动 quorate",
     "mend-packets": "`quorate doctor` 和日志会说明这些数据包有什么问题",

@@ -5,10 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    # ---- places
     "node": "节点 {node}",
     "ring": "环 {ring}",
-    # ---- the configuration
     "rests": "{problem}；它保留在配置中，但不起作用",
     "bundle": "它的容器会重新启动，以 `quorate remote` 代替 pacemaker-remoted；请先把 quorate 装入镜像（docs/bundles.md）",
     "remote-node": "远程节点由 `quorate remote` 服务，而不是 pacemaker_remote；那里需要单独的密钥（docs/remote.md）",
@@ -21,7 +19,6 @@ SENTENCES: Mapping[str, str] = {
         "（docs/quorum-disk.md）"
     ),
     "agent-missing": "没有安装在此节点上；安装之前 {resources:row} 不能在此运行",
-    # ---- Corosync's file
     "other-name": "{given!r} 不能用作此处的名称；改为 {name}",
     "ring-of-some": "{nodes:and} 在其上没有地址，因此不予采用；此处的链路连接所有节点",
     "ring-lost": "未接管（{network:row}）：不知道各节点在此环上的地址；请另加一个 [[links]] 写明",
@@ -32,7 +29,6 @@ SENTENCES: Mapping[str, str] = {
     "no-group": '节点直接相互发送，而不是发送给多播组；kind = "multicast" 使用多播组',
     "no-nozzle": "此处没有通过集群链路的网络设备",
     "great-id": "它的 id {former} 超过此处允许的最大值；改为 {id}，配置中也一样",
-    # ---- quorum
     "two-node-of-many": "有 {count} 个节点，因此它没有意义，不予采用",
     "waits-by-two-node": "已开启：在 Corosync 中 two_node 也会开启它，并且它一直保持开启",
     "last-man-of-two": "至少需要三个节点，不予采用",
@@ -41,9 +37,7 @@ SENTENCES: Mapping[str, str] = {
         "不予采用：总票数为奇数且 wait_for_all 关闭时，Corosync 也会将它关闭；"
         "如需使用，请在 [quorum] 下设置 auto_tie_breaker 和 wait_for_all"
     ),
-    "not-with-device": (
-        "不予采用：它与仲裁设备同时设置时 Corosync 无法启动，而在这里它不能与参与投票的仲裁器同时使用"
-    ),
+    "not-with-device": ("不予采用：它与仲裁设备同时设置时 Corosync 无法启动，而在这里它不能与参与投票的仲裁器同时使用"),
     "device": "仲裁设备",
     "device-on": "{host} 上的仲裁设备",
     "device-idle": (
@@ -55,7 +49,6 @@ SENTENCES: Mapping[str, str] = {
     "no-provider": "原来没有设置，因此 Pacemaker 没有多数也会继续；此处由节点投票",
     "expected-votes": "是 {expected}；此处按所列节点的票数计算，即 {votes}",
     "no-downscale": "此处没有对应的选项；设置 last_man_standing = true 后，长期缺席的节点不再计入",
-    # ---- why a cluster cannot be taken over
     "no-such-node": "{file} 中没有节点 {node}；请用 --node {names} 指明这是哪一个",
     "not-this-machine": "{file} 中没有节点使用本机的地址；请用 --node {names} 指明这是哪一个",
     "unfit": "{file} 不能导入：{key}：{problem}",

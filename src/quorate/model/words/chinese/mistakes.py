@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    # ---- the file
     "too-long": "超过 {most} 字节",
     "no-configuration": "这不是 quorate 的配置文件",
     "no-mark": "是没有字节顺序标记的 UTF-16",
@@ -13,7 +12,6 @@ SENTENCES: Mapping[str, str] = {
     "save-as-utf8": "请将文件保存为 UTF-8",
     "no-toml": "这不是 TOML：{error}",
     "correct-line": "请更正该行；文本用双引号，表用 [方括号]",
-    # ---- tables and keys
     "no-table": "必须是表",
     "write-table": "请将 [{name}] 单独写一行，其键写在下面",
     "no-list": "必须是表的列表",
@@ -30,7 +28,6 @@ SENTENCES: Mapping[str, str] = {
     "did-you-mean": "您是指 {name!r} 吗？",
     "missing": "缺少此项",
     "write-key": "请写 {name} = ... ：{text}",
-    # ---- values
     "no-text": "{value} 不是带引号的文本",
     "no-name": "{value} 不是有效的名称（字母、数字、_ - . ；最多 64 个字符）",
     "no-path": "{value} 不是绝对路径",
@@ -58,10 +55,8 @@ SENTENCES: Mapping[str, str] = {
     "empty": "为空",
     "begin-with-slash": "请以 / 开头",
     "begin-or-empty": "请以 / 开头，或留空",
-    # ---- the token
     "token-min": "{value} ms 不在 {least} ms 与 token_ms（{most} ms）之间",
     "token-between": "请使用两者之间的数；用 0 表示不自动调整",
-    # ---- nodes
     "name-twice": "{name!r} 是两个节点的名称",
     "own-name": "请给每个节点自己的名称",
     "not-in-nodes": "本节点 {node!r} 不在节点列表中",
@@ -74,7 +69,6 @@ SENTENCES: Mapping[str, str] = {
     "own-id": "请给每个节点自己的 id",
     "no-votes": "没有节点有投票权",
     "give-votes": "请至少给一个节点设置 votes = 1",
-    # ---- links
     "link-of-heartbeat": "{kind} 是内置引擎的链路，而 engine 是 corosync（knet 向每个节点发送）",
     "write-udp": '请写 kind = "udp"，或 engine = "heartbeat"',
     "key-of-others": "属于 {kinds:or} 链路，而这条链路是 {kind}",
@@ -91,7 +85,6 @@ SENTENCES: Mapping[str, str] = {
     "other-network": "请使用其他网络，或至少使用其他端口",
     "no-path-between": "{one} 和 {other} 之间没有心跳路径",
     "add-link-between": "请添加一条 udp 链路，或在两者之间添加一条串行链路",
-    # ---- addresses of links
     "write-addresses": '请写 addresses = {{ NODE = "ADDRESS", ... }}，其中包含每个节点',
     "no-address-for": "这条链路没有 {nodes:row} 的地址",
     "add-addresses": "请为每个节点添加地址",
@@ -119,13 +112,11 @@ SENTENCES: Mapping[str, str] = {
     "no-ipv4": "{value!r} 不是 IPv4 地址",
     "no-broadcast": "{address} 不是广播地址",
     "write-broadcast": '请写该网络的广播地址，例如 "10.0.0.255"',
-    # ---- serial links
     "write-devices": '请写 devices = {{ NODE = "/dev/ttyS0", OTHER = "/dev/ttyS0" }}',
     "serial-of-two": "串行线路恰好连接两个节点，而写了 {count} 个",
     "name-two": "请写明两端的节点；每一对节点用一条链路",
     "no-device": "{node} 的 {value!r} 不是绝对路径",
     "write-device": "请将设备写成 /dev/...",
-    # ---- quorum
     "two-node-of-many": "已设置 two_node，但有 {count} 个节点",
     "two-node-off": "请设为 false；它只适用于恰好有两个节点的集群",
     "two-node-and-arbiter": "two_node 允许任一节点单独继续，而仲裁器 {arbiters:row} 的作用是只让其中一个继续",
@@ -137,7 +128,6 @@ SENTENCES: Mapping[str, str] = {
     "remove-last-man": "请删除它；请使用 two_node 加隔离，或使用仲裁器",
     "write-breakers": "请写 lowest、highest，或以空格分隔的节点名称",
     "write-watchdog": "请写成 /dev/watchdog",
-    # ---- arbiters
     "arbiter-twice": "{name!r} 是两个仲裁器的名称",
     "own-arbiter-name": "请给每个仲裁器自己的名称",
     "no-option": "{value} 不能作为选项",
@@ -159,7 +149,6 @@ SENTENCES: Mapping[str, str] = {
     "alarm-earlier": "请使它小于 takeover_ms",
     "arbiters-outvote": "仲裁器共有 {votes} 票，所有节点共有 {of_nodes} 票：没有仲裁器，任何节点都不能提供服务",
     "fewer-votes": "请使仲裁器的票数少于节点的票数",
-    # ---- alerts and the console
     "no-socket": "{value!r} 不是地址和端口",
     "write-socket": '请写成 "192.168.1.11:{port}"',
     "no-answer-url": "缺少此项，而 answer_listen 中没有可用于链接的地址",
@@ -175,7 +164,6 @@ SENTENCES: Mapping[str, str] = {
     "write-at-most": "最多写 {most} 个",
     "port-of-root": "只有 root 可以监听端口 {port}，而控制台不以 root 权限运行",
     "other-console-port": "请选择不小于 {least} 的端口，并为此端口使用代理或防火墙规则",
-    # ---- other files in TOML
     "other-than-toml": "不是 TOML：{error}",
     "correct-text": "请更正该处；文本用双引号",
     "correct-it": "请更正该处",

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    # ---- every page
     "skip": "跳到正文",
     "way": "当前位置",
     "overview": "总览",
@@ -23,7 +22,6 @@ SENTENCES: Mapping[str, str] = {
     "days": "{count} 天",
     "row": "{names:row}",
     "more": "其余 {count} 项",
-    # ---- overview
     "time-left": "还剩 {left}，截止 {until}",
     "may-not-answer": "您可以查看，但不能回答。",
     "going-on": "{at}：{what}",
@@ -38,7 +36,6 @@ SENTENCES: Mapping[str, str] = {
     "picture": "节点及其之间的链路",
     "links-down": "链路中断：{names:row}",
     "arbiters": "仲裁器",
-    # ---- how a resource stands
     "runs": "运行于 {nodes:several}",
     "promoted": "主实例在 {nodes:several}",
     "also": "{one}，{other}",
@@ -57,7 +54,6 @@ SENTENCES: Mapping[str, str] = {
     "unwatched": "维护中：集群不监控它",
     "unmanaged": "未托管：集群不会启动或停止它",
     "has-failed": "失败 {count} 次后已恢复运行",
-    # ---- how a node stands
     "node-online": "在线",
     "node-joining": "正在加入",
     "node-absent": "失联",
@@ -81,14 +77,12 @@ SENTENCES: Mapping[str, str] = {
     "link-off": "没有信号，因为节点已关闭",
     "link-down": "中断（从 {node} 看）",
     "attributes": "{count} 个属性",
-    # ---- how an arbiter stands
     "arbiter-granted": "允许本侧运行服务",
     "arbiter-free": "有响应，目前不需要",
     "arbiter-refused": "不允许本侧接管",
     "arbiter-postpones": "让接管先等待",
     "arbiter-silent": "没有响应",
     "arbiter-unknown": "尚未询问",
-    # ---- a resource
     "failures": "失败记录",
     "failure": "{node} 上的 {operation}：{reason}",
     "where": "可以在哪里运行",
@@ -101,7 +95,6 @@ SENTENCES: Mapping[str, str] = {
     "would-help": "在以下情况会在此运行：",
     "inside": "包含",
     "agent": "代理 {agent}",
-    # ---- why a resource may run somewhere, or not
     "why-forbids": "约束 {subject} 禁止",
     "why-against": "约束 {subject} 不倾向于此",
     "why-for": "约束 {subject} 倾向于此",
@@ -127,7 +120,6 @@ SENTENCES: Mapping[str, str] = {
     "why-promotion": "它被选为主实例",
     "why-waiting": "集群先等待其他事情",
     "why-removed": "它已不在配置中",
-    # ---- buttons
     "acts": "可以执行的操作",
     "do-cleanup": "清除失败记录",
     "do-move-here": "移到这里",
@@ -145,7 +137,6 @@ SENTENCES: Mapping[str, str] = {
     "do-confirm": "我确定它已断电",
     "do-reboot": "强制重启",
     "do-off": "强制关机",
-    # ---- acts
     "act-standby": "将 {node} 转为备用",
     "act-standby-off": "结束 {node} 的备用状态",
     "act-maintenance": "开始维护 {name}",
@@ -184,20 +175,17 @@ SENTENCES: Mapping[str, str] = {
     "each-away": "各服务的中断时间",
     "steps": "集群的 {count} 个步骤",
     "difference": "配置的变化",
-    # ---- a staged change
     "change": "变更",
     "change-ask": "执行变更 {name}？",
     "change-by": "由 {user} 于 {at} 准备",
     "stale": "准备之后配置已发生变化，请重新准备。",
     "commit": "执行变更",
     "drop": "丢弃",
-    # ---- an incident
     "forgotten": "集群不再列出此事件。",
     "incident": "事件",
     "goes-on": "自 {at} 起已持续 {span}，尚未结束",
     "time-line": "时间线",
     "events": "经过",
-    # ---- the proof
     "proof": "如果发生故障会怎样？",
     "proof-about": "控制台在此集群的模型上逐一模拟每种单一故障，不会真正启动、停止或隔离任何东西。这需要几秒到几分钟。",
     "proof-runs": "从 {at} 开始正在模拟每种单一故障。结果出来后会显示在此页面上。",
@@ -224,7 +212,6 @@ SENTENCES: Mapping[str, str] = {
     "end-not-played": "无法模拟",
     "worse": "更糟：{end}（现在：{was}）",
     "better": "更好：{end}（现在：{was}）",
-    # ---- refusals
     "status-400": "无法执行",
     "status-403": "您无权执行此操作",
     "status-404": "这里没有该对象",

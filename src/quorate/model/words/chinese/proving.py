@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    # ---- faults
     "no-fault": "没有任何故障",
     "nothing-fails": "没有故障",
     "then": "{first}，然后 {second}",
@@ -40,7 +39,6 @@ SENTENCES: Mapping[str, str] = {
     "dies": "{service} 崩溃",
     "dies-fails": "{service} 崩溃，并且 {operation} 失败",
     "dies-late": "{service} 崩溃，并且 {operation} 超时",
-    # ---- how it ends, and why
     "names-more": "{names:spaced} 以及另外 {count} 个",
     "several": "{parts:clauses}",
     "because": "{whom}：{why}",

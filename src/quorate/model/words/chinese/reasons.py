@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    # ---- results of agents
     "error": "错误",
     "arguments": "参数无效",
     "unimplemented": "代理不支持此操作",
@@ -27,7 +26,6 @@ SENTENCES: Mapping[str, str] = {
     "not-now": "目前无法执行",
     "no-device": "没有隔离设备",
     "no-secrets": "无法读取 CIB 机密值",
-    # ---- why a node is fenced
     "asked": "应 {user} 的要求",
     "confirmed": "操作员已确认",
     "confirmed-by": "{user} 已确认",
@@ -70,7 +68,6 @@ SENTENCES: Mapping[str, str] = {
     "detail": "：{text}",
     "fence": "隔离 {node}（{action}）",
     "fence-why": "隔离 {node}（{action}）：{reason}",
-    # ---- why an action failed, or was not executed
     "no-such-agent": "这里没有安装 {agent}",
     "agent-not-found": "{agent} 未安装：{folders:row} 中没有 {file}",
     "no-agents-name": "{agent} 不是代理的名称",
@@ -111,7 +108,6 @@ SENTENCES: Mapping[str, str] = {
     "link-stopped": "连接已停止",
     "link-anew": "正在重新建立连接",
     "unanswered": "{node} 没有应答",
-    # ---- why a fencing failed
     "step-off": "{device} 关闭电源：{why}",
     "step-on": "{device} 打开电源：{why}",
     "step-reboot": "{device} 重新启动：{why}",
@@ -141,11 +137,9 @@ SENTENCES: Mapping[str, str] = {
     "target-booted": "目标节点此后已重新启动",
     "not-committed": "没有执行：成员变化之前没有提交，或执行节点的管理进程已重新启动",
     "unknown-reason": "原因未知",
-    # ---- who has done something
     "link": "事件 {incident} 的链接",
     "cluster": "集群",
     "other-node": "另一个节点",
-    # ---- refusals
     "no-resource": "没有资源 {resource}",
     "no-node": "没有节点 {node}",
     "no-incident": "集群不记得事件 {incident}",

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    # ---- any request
     "character": "{field} 含有字符 {character}，配置中不能使用它",
     "long-id": "请求的 ID 最多 {most} 个字符，不能有 {count} 个",
     "restricted": "{user} 受访问控制列表（ACL）限制，不能提出此请求",
@@ -20,11 +19,9 @@ SENTENCES: Mapping[str, str] = {
     "not-idle": "集群仍在执行操作",
     "no-node": "{node} 不是本集群的节点",
     "no-alert": "不能发出类型为 {kind} 的告警；可用类型：{kinds:row}",
-    # ---- reading the configuration
     "reads-nothing": "{user} 无权读取 CIB 的任何内容（ACL）",
     "no-section": "CIB 中没有这样的部分或元素",
     "slow-search": "搜索 {search} 可能耗时过长，集群管理进程不执行它：请读取该部分，然后在其中搜索",
-    # ---- changing the configuration
     "no-quorum": "集群的这一侧没有达到法定票数，不能更改配置",
     "node-not-off": "在 {node} 恢复或确认已关机之前，集群的这一侧不能更改配置。如果确定它已断电：stonith_admin --confirm {node}",
     "no-right": "集群的这一侧不能更改配置（{why}）；{remedy}",
@@ -50,13 +47,10 @@ SENTENCES: Mapping[str, str] = {
     "no-patch-path": "{path} 不是补丁集中的有效路径；请用 `crm_diff` 生成补丁",
     "nothing-matches": "没有与 {xpath} 匹配的元素",
     "no-expression": "{name} 不是正则表达式：{error}",
-    # ---- taking a node out
     "is-remote": "{node} 是远程节点；请先删除连接它的资源",
     "is-member": "{node} 是集群成员；请先停止它",
     "may-be-on": "无法确定 {node} 已断电；请先隔离它，或确认它已断电（`stonith_admin --confirm {node}`）",
-    # ---- histories
     "no-history": "{resource} 在 {node} 上没有历史记录",
-    # ---- fencing
     "just-fenced": "{node} 刚刚已被隔离，不再重复执行",
     "no-node-no-device": "{node} 不是本集群的节点，也没有设备可以隔离它",
     "fencing-dropped": "{node} 未被隔离：集群成员发生变化时该请求被取消；请重试",
@@ -67,7 +61,6 @@ SENTENCES: Mapping[str, str] = {
     "ticket-taken-here": "票证 {ticket} 仅在这一侧被收回，而这一侧没有法定票数；恢复法定票数后会通知其他节点",
     "fencing-not-begun": "{node} 未被隔离：没有节点能及时开始隔离，此请求已取消；如仍需隔离，请再次提出请求",
     "is-back": "{node} 已重新成为集群成员并正常工作；未作任何更改",
-    # ---- the takeover of a lost node
     "no-word": "{word} 不是对接管的有效答复；请回答 now 或 no",
     "answer-used": "关于 {node} 的这个答复已使用过；不再执行任何操作",
     "answer-used-so": "关于 {node} 的这个答复已使用过：{outcome}；不再执行任何操作",
@@ -80,7 +73,6 @@ SENTENCES: Mapping[str, str] = {
     "booted-look": "{node} 已重新启动；请重新查看后再决定",
     "lost-again": "{node} 曾经恢复，现在再次失联；请答复较新的告警",
     "answered": "关于 {node} 已有答复（{word}）；不再执行任何操作。如需更改，请使用 `quorate takeover`",
-    # ---- the cluster's settings
     "too-many-changes": "待处理的更改过多，请重试",
     "not-joined-wait": "本节点尚未加入集群，请稍后重试",
     "settings-no-quorum": "集群的这一侧没有达到法定票数，不能更改设置",
@@ -103,7 +95,6 @@ SENTENCES: Mapping[str, str] = {
         "{node} 离线，但无法确定它已断电，它可能仍按原设置运行；请启动它、隔离它，或确认它已断电（`stonith_admin --confirm {node}`）"
     ),
     "still-in-ring": "Corosync 仍在 {nodes:row} 上运行；请先在那里停止它：`systemctl stop corosync`",
-    # ---- another engine
     "engine-alone": "集群引擎必须单独更改：`quorate engine {engine}`；然后再更改其他设置",
     "engine-under-way": "正在更换集群引擎；请稍后查看 `quorate settings`",
     "engine-needs-all": (
@@ -112,13 +103,10 @@ SENTENCES: Mapping[str, str] = {
     "engine-not-begun": "{nodes:row} 在更换引擎之前离开了集群；继续使用 {former}",
     "engine-not-met": "各节点未能在 {meet_ms:seconds}内通过 {engine} 组成集群；已恢复使用 {former}，详情见日志",
     "engine-missed": "{nodes:row} 未能在 {meet_ms:seconds}内通过 {engine} 加入集群；已恢复使用 {former}，详情见日志",
-    # ---- remote nodes
     "name-taken": "{node} 是集群成员；远程节点需要自己的名称",
     "knows-no-bundles": "{resource} 将在 bundle 内运行，而 {nodes:row} 运行的旧版本不支持；请先升级",
     "knows-no-remote": "{node} 将是远程节点，而 {nodes:row} 运行的旧版本不支持远程节点；请先升级",
-    # ---- the settings in the configuration
     "no-settings": "这不是有效的设置：{error}",
-    # ---- attributes, and what else cannot be done
     "unset": "没有设置属性 {name!r}",
     "unset-on": "{node} 上没有设置属性 {name!r}",
     "or-not-readable": "{problem}，或 {user} 无权读取它（ACL）",

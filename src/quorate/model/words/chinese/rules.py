@@ -8,7 +8,6 @@ SENTENCES: Mapping[str, str] = {
     "no-condition": "<{element} id='{id}'> 不是规则的条件",
     "incomplete": "expression '{id}' 必须有 attribute 和 operation",
     "unknown-operation": "expression '{id}'：未知的 operation '{operation}'",
-    # ---- dates
     "date": "date_expression '{id}'：{problem}",
     "date-operation": "未知的 operation '{operation}'",
     "no-spec": "operation 是 date_spec，但没有 date_spec 元素",

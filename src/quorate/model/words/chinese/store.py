@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    # ---- why nothing can be changed, or answered, now
     "not-off": "存储正在等待,直到确定 {node} 已关机。读取和租约仍可用。参见 `crm_mon -1`",
     "no-right": "{node} 已关机,但集群的这一侧还不能接管。参见 `quorate status`",
     "not-off-because": "存储正在等待，直到确定 {node} 已关机。读取和租约仍可用。{because}",
@@ -38,7 +37,6 @@ SENTENCES: Mapping[str, str] = {
     "too-many": "同时进行的更改太多;请稍后再试",
     "many-programs": "本节点上同时使用存储的程序太多；请稍后再试",
     "may-count": "{why}。更改仍可能已生效:请再次查询",
-    # ---- refusals
     "no-lease": "没有这个租约",
     "full": "存储已满",
     "too-large": "这对存储来说太大",
@@ -64,7 +62,7 @@ SENTENCES: Mapping[str, str] = {
     "no-such-field": "本存储的这种请求没有 {field}:它只有 Patroni 使用的那部分 etcd 接口",
     "no-such-compare": "本存储只比较 VALUE、CREATE 和 MOD,并且只用 EQUAL",
     "no-such-step": "本存储的事务包含 put、deleterange 和另一个事务,后者之中不能再有事务",
-    "no-listen": "本节点没有供 Patroni 使用的存储。请在其 quorate.toml 的 [store] 表中写入 `listen = \"127.0.0.1:{port}\"`",
+    "no-listen": '本节点没有供 Patroni 使用的存储。请在其 quorate.toml 的 [store] 表中写入 `listen = "127.0.0.1:{port}"`',
     "other-etcd": "本节点的端口 {port} 属于 etcd {version},而不是本存储:请为 `listen` 选择另一个端口",
     "other-program": "本节点的端口 {port} 属于另一个程序：请结束该程序，或为 `listen` 选择其他端口",
     "no-answer": "存储在端口 {port} 上没有应答 Patroni:{error}。参见本节点的日志",
@@ -72,7 +70,6 @@ SENTENCES: Mapping[str, str] = {
     "primary-is-demoted": "{node} 通过存储持有的主实例将结束（对于 Patroni：用 patronictl switchover 迁移它，"
     "或用 patronictl pause 保留它）",
     "not-now": "本节点的存储没有应答;参见 `quorate store status`",
-    # ---- the log
     "alone": "存储只由本节点继续:{node} 已关机或已离开",
     "shunned": "{node} 被视为已关机,却想加入存储:必须先重启它",
     "closed": "存储已关闭:{why}",
@@ -83,7 +80,6 @@ SENTENCES: Mapping[str, str] = {
     "no-files": "无法使用存储的文件:{cause}。{node} 可以独自继续",
     "fork": "本节点在存储中的值不再有效,以 {node} 上的值为准。它们保存在 {path}:请查看是否缺少内容,然后删除该文件",
     "fork-lost": "本节点在存储中的值不再有效,并且无法保存到 {path}:{cause}",
-    # ---- the doctor
     "stops-with-a-node": "没有能关闭或重置节点的隔离设备。所以存储的一个节点失联期间,存储不接受更改",
     "add-power-device": "请添加能切断电源的隔离设备,例如 fence_ipmilan,并保持 stonith-enabled 开启",
     "closed-by-a-cut": "没有 wait_for_all 时，一次线缆中断就可能使存储关闭：被隔离的节点启动后，可能隔离拥有最新值的节点",
@@ -94,7 +90,6 @@ SENTENCES: Mapping[str, str] = {
     "see-log": "参见本节点的日志",
     "values-aside": "本节点在存储中的一些值不再有效;它们位于 {path}",
     "look-and-delete": "请查看是否缺少内容,然后删除 {path}",
-    # ---- quorate.toml
     "no-prefix": "{user} 的键不能以 {value} 开头",
     "write-prefix": '请写出键的开头,两端都有斜杠,例如 {{postgres = "/service/"}}',
     "not-loopback": "{value} 可以从其他机器访问,而在那里无法知道是哪个用户在请求",

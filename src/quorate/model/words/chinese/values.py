@@ -18,7 +18,6 @@ SENTENCES: Mapping[str, str] = {
     "of-resource": "资源 {owner}：{problem}",
     "counts-as": "资源 {owner}：{problem}；按 {instead} 处理",
     "half-read": "{name}={value!r} 按 {counts} 计：开头数字之后的内容不读取",
-    # ---- dates and times
     "no-date": "'{text}' 不是日期；请写成 {instead}",
     "month-or-day": "{text} 在此是 {first}，而在 Pacemaker 中是年初的某一天；请写完整日期",
     "beyond-calendar": "日期超过了 9999 年",
@@ -27,7 +26,6 @@ SENTENCES: Mapping[str, str] = {
     "no-time": "'{text}' 不是时间",
     "no-zone": "'{text}' 不是时区",
     "no-duration": "'{text}' 不是时长",
-    # ---- cluster options that are not known or do nothing
     "unknown": "没有集群选项 {name!r}",
     "perhaps": "集群选项 {name!r} 未知；是否指 {near!r}？",
     "misspelt": "{name!r} 未知；是否指 {near!r}？",

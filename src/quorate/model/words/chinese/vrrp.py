@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    # ---- one file
     "file-of": "{node} 的 {file}",
     "correct-it": "请更正",
     "no-utf8": "这是 UTF-16，keepalived 无法读取：请将文件保存为 UTF-8",
@@ -33,7 +32,6 @@ SENTENCES: Mapping[str, str] = {
     "add-instance": "请写明正确的文件，或添加该实例",
     "router-id-twice": "{node} 上的实例 {one} 和 {other} 在 {interface} 上使用相同的 virtual_router_id {id}",
     "own-router-id": "请给同一网络中的每个实例不同的值",
-    # ---- two files
     "router-id-clash": "{one_node} 上的 {one} 与 {other_node} 上的 {other} 在 {interface} 上的 virtual_router_id 都是 {id}，但地址不同",
     "other-router-id": "请给其中一个使用其他 id",
     "router-id-mismatch": (

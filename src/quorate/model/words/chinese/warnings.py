@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    # ---- nodes and fencing
     "cannot-fence": "节点 {node} 状态不明，但无法隔离它",
     "no-integrity": "无法保证资源功能和数据完整性（请配置、启用并测试隔离）",
     "no-quorum-fencing": "达到法定票数之前不能隔离状态不明的节点（除非将 no-quorum-policy 设为 ignore）",
@@ -24,7 +23,6 @@ SENTENCES: Mapping[str, str] = {
     "discovery-cluster": "resource-discovery-enabled 只适用于远程节点和客户机节点；在集群节点 {node} 上忽略它",
     "discovery-remote": "隔离已关闭，因此在远程节点 {node} 上忽略 resource-discovery-enabled",
     "shutdown-blocked": "无法关闭 {node}，因为 {resource} 不能停止",
-    # ---- options, rules and values
     "no-configuration": "CIB 中没有 <configuration>",
     "option": "集群选项 {problem}",
     "option-default": "集群选项 {problem}；使用 {default}",
@@ -34,7 +32,6 @@ SENTENCES: Mapping[str, str] = {
     "amount": "{owner} 的 utilization {name}：'{value}' 不是整数；按 0 计算",
     "expression": "表达式 {name}：'{value}' 不是 {type}；按文本比较",
     "span": "{owner} 的 {name}：'{value}' 不是时长（例如 10min）；按 0 计算",
-    # ---- operations
     "operation-time": "{owner} 的操作 {operation}：{name} '{value}' 不是时长（例如 30s）；{effect}",
     "interval-counts": "按 0 计算，因此该操作不会重复执行",
     "timeout-counts": "使用默认值 20s",
@@ -47,7 +44,6 @@ SENTENCES: Mapping[str, str] = {
     "on-fail-stop": "on-fail={value} 不适用于 {resource} 的停止操作",
     "on-fail-demote": "on-fail=demote 只适用于 promote 操作和主实例的定期监控（{resource}，{operation}）",
     "unplaced-action": "{action} 没有节点",
-    # ---- resources
     "without-id": "有一个 <{element}> 没有 id",
     "resource-twice": "资源 {resource} 有多个；忽略后面的",
     "no-template": "{resource} 使用的模板 {template} 不存在",
@@ -66,7 +62,6 @@ SENTENCES: Mapping[str, str] = {
     "bundle-container": "bundle {bundle} 需要一个带镜像的容器",
     "bundle-network": "bundle {bundle}：其中的 primitive 需要 ip-range-start 或 control-port",
     "bundle-address": "bundle {bundle}：'{address}' 不是地址",
-    # ---- constraints
     "reference": "约束 {name} 中的资源 {resource} 不存在",
     "constraint-resource": "{kind} 约束 {name} 中的资源 {resource} 不存在",
     "constraint-node": "location 约束 {name} 中的节点 {node} 不存在",

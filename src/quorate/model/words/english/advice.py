@@ -25,7 +25,6 @@ SENTENCES: Mapping[str, str] = {
     "set-wait-for-all": "set wait_for_all = true under [quorum]",
     "grace-short": "manager_grace_ms ({grace_ms}) is shorter than token_ms ({token_ms}): a manager's restart may cost the node its power",
     "longer-grace": "use {grace_ms} or more",
-    # ---- what services are bound to
     "bound-to-device": (
         "{service} runs only where or after the fence device {device} runs: when the device does not answer, "
         "{service} is stopped"
@@ -42,6 +41,6 @@ SENTENCES: Mapping[str, str] = {
     ),
     "take-data-along": (
         "Put its files on a disk that the cluster mounts before it, or let the database copy its data to the other nodes: docs/install.md, "
-        "\"A service with data\", shows how. If all nodes see the same files already, accept this finding"
+        '"A service with data", shows how. If all nodes see the same files already, accept this finding'
     ),
 }

@@ -13,7 +13,6 @@ SENTENCES: Mapping[str, str] = {
     "none-written": "there is no token in what you have written: send back one, and nothing else",
     "several-written": "there is more than one token in what you have written: send back one, and nothing else",
     "no-key": "this node has no key to check answers with; ask another node",
-    # ---- to commands that take a node for gone
     "alive-unless-fenced": "{node} is alive: {sign}. Nothing was changed. {remedy}. Or switch it off first: stonith_admin --fence {node}",
     "alive-unless-forced": "{node} is alive: {sign}. Nothing was changed; first stop it there (`quorate stop`), or use --force",
 }

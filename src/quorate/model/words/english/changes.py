@@ -7,7 +7,6 @@ from collections.abc import Mapping
 SENTENCES: Mapping[str, str] = {
     "lines": "{sentences:lines}",
     "mistake": "{where} {problem}",
-    # ---- what cannot be changed so
     "unknown": "there is no {what} {name}; {there}",
     "did-you-mean": "did you mean {name}?",
     "there-are": "there are {names:row}",
@@ -30,7 +29,6 @@ SENTENCES: Mapping[str, str] = {
     "for-life": "the name of a cluster is for life",
     "write-votes": "write votes.NODE=NUMBER",
     "of-machine": "{name} belongs to each machine; write it in its quorate.toml and start the node again",
-    # ---- what a change comes to
     "node-added": "node {node} is added (id {id}): {places:row}",
     "address-on": "{address} on {link}",
     "node-removed": "node {node} is removed",
@@ -45,7 +43,6 @@ SENTENCES: Mapping[str, str] = {
     "all leases that may be out have ended: that vote is missing until then. `quorate arbiters --try` shows the answer",
     "arbiter-values": "arbiter {arbiter}: {values:row}",
     "arbiter-removed": "arbiter {arbiter} is removed",
-    # ---- votes
     "quorum-lost": "the nodes that are up would have {votes} of {total} votes, and {needed} are needed",
     "votes": "votes: {total}, of which {needed} are needed; {who}",
     "votes-before": "votes: {total}, of which {needed} are needed (before: {before} of {of}); {who}",

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    # ---- the verdict: what is down
     "not-joined": "{node} has not joined the cluster: what it shows may be old. Ask another node",
     "nodes-hidden": "You may not see the state of the nodes (access lists), so nothing here can say what runs",
     "found-twice": "{name} runs on {nodes:listed} at once, but it must run only once: its data may be damaged",
@@ -61,7 +60,6 @@ SENTENCES: Mapping[str, str] = {
     "failed-before": "{runs}{names:several} {names:has|have} failed before, on {nodes:several}{barred}",
     "more-time": "If it only needs longer, give its start a longer timeout (`quorate doctor` there shows how), and clean up the failure",
     "barred": ". Until that is cleaned up, {nodes:several} cannot take over",
-    # ---- why something is down
     "because": "{problem}. {why:begun}",
     "since-minutes": "{problem}. This began {minutes} {minutes:minute|minutes} ago",
     "since-hours": "{problem}. This began {hours} hours ago",
@@ -85,7 +83,6 @@ SENTENCES: Mapping[str, str] = {
     "promotion-refused": "Its agent says that no node may be promoted; the log of the nodes says why",
     "not-tried": "No failure is known on {nodes:several}, which {nodes:is|are} off",
     "forbidden": "Constraints, failures or the state of the nodes keep it away from every node",
-    # ---- the verdict: what the next loss would take down
     "question": "A question about {nodes:several} waits for an answer",
     "unwatched": "The cluster is in maintenance: it starts, stops and watches nothing",
     "perhaps-twice": "Nobody knows whether {names:several} also {names:runs|run} on {nodes:several}: {names:its monitor fails|their "
@@ -116,7 +113,6 @@ SENTENCES: Mapping[str, str] = {
     "next-configured": "{names:several} can run on {nodes:several} only, as it is configured",
     "next-crowded": "If {lost} is lost, {node} needs {needs} GiB of memory and has {has}: {names:several} {names:starts|start} there",
     "unmanaged": "{names:several} {names:is|are} not managed: nobody starts {names:it|them} again after a failure",
-    # ---- the verdict: the rest
     "all-run": "All services run. ",
     "and-all-run-once": ". All services run, but what fails now may not start again before that is settled",
     "and-all-run": ". All services run",
@@ -133,21 +129,18 @@ SENTENCES: Mapping[str, str] = {
     "nothing": "The cluster works. No services are configured yet",
     "none-wanted": "{names:several} {names:is|are} stopped on purpose. No other service is meant to run",
     "well": "All is well: {services} {services:service runs|services run}, {nodes} {nodes:node is|nodes are} online",
-    # ---- a resource
     "disabled": "Somebody has stopped it (target-role)",
     "blocked": "It stays like this until somebody cleans up the failure",
     "failed-there": "{operation} failed on {nodes:several}: {last}{reason}",
     "last-there": "last on {node}, ",
     "where-unknown": "It may still run on {nodes:listed}, which nobody can see",
     "nowhere": "It runs nowhere at present",
-    # ---- questions
     "takeover": "{node} is lost. Take over its services?",
     "takeover-refused": "{node} is lost, and somebody has said no to the takeover. Take over its services after all?",
     "is-off": "Is the power of {node} off?",
     "say-now": "Take over now",
     "say-no": "Do not take over",
     "say-off": "Yes, {node} is certainly off",
-    # ---- incidents
     "incident-lost": "{node} was lost",
     "incident-fenced": "{node} was lost and fenced",
     "incident-fencing": "{node} is lost and is being fenced",
@@ -176,7 +169,6 @@ SENTENCES: Mapping[str, str] = {
     "mark-promote": "{resource} was promoted",
     "mark-demote": "{resource} was demoted",
     "mark-return": "{node} is back",
-    # ---- why
     "why-nowhere": "{name} does not run, and no node can start it at present",
     "why-will-start": "{name} does not run yet. The cluster starts it on {nodes:listed}",
     "why-stays": "{name} runs on {nodes:listed} and stays there",

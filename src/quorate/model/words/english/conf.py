@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    # ---- what Corosync cannot do
     "no-serial": 'Corosync has no serial links: remove {links:row}, or use engine = "heartbeat"',
     "no-udp": "Corosync needs at least one udp link: add one under [[links]]",
     "no-first-link": (
@@ -17,7 +16,6 @@ SENTENCES: Mapping[str, str] = {
         "Corosync cannot give link {links:row} other addresses or another port while no other link carries the cluster; add a link "
         "first, or restart Corosync on all nodes"
     ),
-    # ---- the form of the file
     "nameless-section": "a section has no name",
     "too-deep": "sections are nested too deeply; a closing brace is missing",
     "lone-brace": "this closing brace closes nothing",
@@ -26,7 +24,6 @@ SENTENCES: Mapping[str, str] = {
     "no-utf8": "this is UTF-16, which Corosync cannot read",
     "unseen": "{characters:row} stands in this line, which Corosync takes for a letter",
     "marked": "a byte order mark stands before it, so Corosync does not know the line",
-    # ---- totem
     "other-cluster": "is {name!r}, and quorate.toml says {wanted!r}",
     "other-transport": "{transport} has neither encryption nor several links",
     "no-encryption": "there is no encryption: whoever reaches the network could speak for a node",
@@ -55,7 +52,6 @@ SENTENCES: Mapping[str, str] = {
         "if the interface of a link is switched off, a healthy node can be lost although another link works: Corosync needs up to "
         "{needed_ms} ms to use the other one alone, and a peer is lost after {together_ms} ms"
     ),
-    # ---- nodes and links
     "nameless-node": "has no name or no nodeid",
     "node-missing": "node {node} of quorate.toml is missing",
     "other-id": "node {node} has nodeid {id}, and {wanted} in quorate.toml",
@@ -65,22 +61,18 @@ SENTENCES: Mapping[str, str] = {
     "other-port": "link {link} has port {port} in quorate.toml, and {here} here",
     "other-address": "ring{number}_addr is {here}, and {address} on link {link} of quorate.toml",
     "address-missing": "ring{number}_addr is missing, and {address} on link {link} of quorate.toml",
-    # ---- quorum
     "no-provider": "Corosync says nothing of its rings without it",
     "two-node-here": "is 1, and false in quorate.toml: Corosync's opinion only vetoes",
     "two-node-there": "is 0, and true in quorate.toml: Corosync's opinion only vetoes",
     "two-node-decided": "is not 1: when one node is lost, votequorum stops the other one too, whatever the arbiter or the tie-breaker says",
-    # ---- a Corosync that runs
     "runs-open": "it runs without encryption (totem.crypto_cipher): whoever reaches the network could speak for a node",
     "runs-short": (
         "it loses a peer after {together_ms} ms (token {token} and consensus {consensus}), which is shorter than the manager can keep: "
         "token_ms = {token_ms}"
     ),
-    # ---- the key
     "key-open": "others may read or write it (mode {mode})",
     "key-of-other": "belongs to user {owner}",
     "key-length": "is {size} bytes long, and Corosync takes {least} to {most}",
-    # ---- what to do
     "write-name": "write NAME {{",
     "remove-brace": "remove it",
     "add-brace": "add a brace",

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    # ---- operations
     "no-kind": "unknown operation {kind!r}; one of {kinds:row}",
     "needs-xml": "{kind} needs XML",
     "not-possible": "{kind} is not possible: {problem}",
@@ -30,7 +29,6 @@ SENTENCES: Mapping[str, str] = {
     "root-stays": "the root cannot be removed",
     "root-rests": "the root cannot be moved",
     "erase-by-force": "erasing the whole configuration needs --force",
-    # ---- patch sets
     "no-patch": "<{element} format={format}> is not a version 2 patch set",
     "patch-version": "the patch set's <source> holds something that is not a version number",
     "patch-older": "Update was older than existing configuration: it starts at {start}, the configuration is at {present}",
@@ -41,7 +39,6 @@ SENTENCES: Mapping[str, str] = {
     "patch-nothing": "Application of update diff failed: nothing is at {path}",
     "patch-path": "line {line}: <change operation={operation!r}> has no path",
     "patch-operation": "line {line}: unknown patch operation {operation!r}",
-    # ---- access lists
     "acl-create": "user {user!r} may not create this element",
     "acl-delete": "user {user!r} may not delete this element",
     "acl-move": "user {user!r} may not move this element",
@@ -54,12 +51,10 @@ SENTENCES: Mapping[str, str] = {
         "{xpath!r} in an access list may take long on every node, so it is not searched for: a grant by it grants nothing, a denial "
         "denies everything; use names and tests of attributes, such as //nvpair[@name='passwd']"
     ),
-    # ---- name-value pairs
     "no-resource": "there is no resource {resource!r}",
     "list-resources": "`crm_resource --list` names the resources",
     "several-pairs": "several pairs are named {name!r}: {ids:row}",
     "tell-which": "tell which one by its id or its set",
-    # ---- documents
     "too-large": "the XML has {size} bytes",
     "size-bound": "the bound is {most} bytes",
     "not-xml": "not well-formed XML: {error}",
@@ -76,7 +71,6 @@ SENTENCES: Mapping[str, str] = {
     "give-cib": "give a whole CIB, as `cibadmin --query` prints it",
     "no-configuration": "the CIB has no <configuration> element",
     "add-configuration": "add <configuration> with crm_config, nodes, resources and constraints",
-    # ---- the schema
     "schema-missing": "validate-with is missing",
     "schema-unknown": "validate-with is {schema!r}, a schema that is not known",
     "set-schema": 'set validate-with="pacemaker-3.9"',
@@ -108,7 +102,6 @@ SENTENCES: Mapping[str, str] = {
     ),
     "needs-dlm": "{what} usually needs the DLM, which is not supported; use the storage on one node at a time (docs/compatibility.md)",
     "in-bundle": "a resource inside a bundle of rkt is not supported; use podman or docker",
-    # ---- values of attributes
     "value": "{name}={value!r} is not valid",
     "must-be": "{name} must be {kind}",
     "one-of": "one of {values:row}",
@@ -121,7 +114,6 @@ SENTENCES: Mapping[str, str] = {
     "a-score": "a score: a whole number, INFINITY or -INFINITY",
     "a-port": "a port or a range PORT-PORT",
     "devices": "device names separated by commas",
-    # ---- conditions of elements
     "template-and-class": "has both template and class or type; keep one of them",
     "needs-class": "needs class and type",
     "needs-class-or-template": "needs class and type, or template",
@@ -157,11 +149,9 @@ SENTENCES: Mapping[str, str] = {
     "port-or-range": "needs either port or range",
     "one-source": "needs either source-dir or source-dir-root",
     "masters": "has both masters and promoted-max; keep the latter",
-    # ---- what names a node
     "a-level": "fencing level",
     "a-constraint": "constraint",
     "a-device": "fence device ({parameter})",
-    # ---- secrets
     "secret-resource": "{name!r} cannot be the name of a resource: letters, digits and _ . : @ + - are allowed, at most 128",
     "secret-parameter": "{name!r} cannot be the name of a parameter: letters, digits and _ . : @ + - are allowed, at most 128",
     "secret-long": "the value has more than {most} KiB",

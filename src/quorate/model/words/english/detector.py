@@ -30,7 +30,6 @@ SENTENCES: Mapping[str, str] = {
     "see-node": "see whether it is off, or only cut off from here",
     "service-silent": "{node} lives, but its service {service} does not answer",
     "see-service": "see the service on that node",
-    # ---- the file that says what to look at
     "print-example": "`quorate detect --example` prints a file to begin with",
     "many-nodes": "{count} nodes",
     "list-nodes": "list 1 to {most} under [[nodes]]",

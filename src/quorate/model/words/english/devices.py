@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    # ---- nodes that cannot be fenced
     "unfenceable": "node {node} cannot be fenced: {why}; {remedy}",
     "not-listed": "no device has it in pcmk_host_list or pcmk_host_map",
     "name-it": "name {node} in {option} of the device that can, or give it one of its own",
@@ -13,12 +12,10 @@ SENTENCES: Mapping[str, str] = {
     "let-run": "let another node run what fences {node}",
     "no-level": "none of its fencing levels can work (a device is missing, or cannot fence it)",
     "name-in-levels": "name devices that can switch {node} off in its levels",
-    # ---- fencing levels
     "level-passed": "{level}: {device} is no fence device that is enabled, so this level is passed over",
     "level-index": "{level}: index={index} must be 1 to {most}",
     "level-pattern": "{level}: target-pattern={pattern} is no regular expression: {error}",
     "level-fails": "{device} is in a fencing level of {node} and does not have it in pcmk_host_list or pcmk_host_map, so this level fails",
-    # ---- devices that end nobody
     "ends-nobody": "{devices:row} can confirm a fencing, but does not end the node",
     "give-one-that-ends": "give {node} a device that switches it off",
     "of-device": "{device}: {what}",
@@ -44,7 +41,6 @@ SENTENCES: Mapping[str, str] = {
         "for that. Install the package watchdog there and link the agent's script {agent}_check into /etc/watchdog.d, or use a device that "
         "switches the node off"
     ),
-    # ---- options
     "no-node": "{device}: there is no node {node} (pcmk_host_list, pcmk_host_map); names of nodes are meant, not addresses",
     "no-time": "{device}: {option}={value} is no time; {instead} is used",
     "monitor-timeout": "the timeout of its monitor operation",

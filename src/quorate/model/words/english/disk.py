@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    # ---- times
     "no-watchdog": "disk fencing without a watchdog: a node that cannot read its letter box is never off for certain",
     "set-watchdog": "set `device` under [watchdog] on every node",
     "watchdog-hasty": "a watchdog of {watchdog_ms} ms strikes healthy nodes",
@@ -27,7 +26,6 @@ SENTENCES: Mapping[str, str] = {
         "waits for it"
     ),
     "shorten-watchdog": "shorten timeout_ms under [watchdog]",
-    # ---- what stands on the disk; these follow the name of the place
     "wrong-size": (
         "is of the wrong size: {size} bytes, and its {slots} slots of {block} bytes need {needed}; give it the whole device again, or "
         "make a new one with `quorate disk init`"
@@ -58,12 +56,10 @@ SENTENCES: Mapping[str, str] = {
         "says blocks of {block} bytes, the header {of_header}; once that node is off, `quorate disk init --slot NODE` makes the slot "
         "anew"
     ),
-    # ---- places
     "slot": "the slot of {node} {fault}",
     "own-slot": "this node's own slot {fault}",
     "not-found-again": "what was written to this node's slot was not found there: it {fault}",
     "box": "the letter box of this node {fault}",
-    # ---- the disk does not work
     "write-hangs": "the disk has not ended a write for {since_ms} ms",
     "read-hangs": "the disk has not ended a read for {since_ms} ms",
     "too-slow": "the disk is too slow for the arbiter's timeout_ms",
@@ -72,7 +68,6 @@ SENTENCES: Mapping[str, str] = {
         "another machine writes into this node's slot: two nodes have the same id, or a node runs twice; give each its own id and "
         "start this one again"
     ),
-    # ---- who holds the lease
     "nobody-holds": "nobody holds it",
     "held": "{node} holds it (term {term})",
     "held-until": "{node} holds it (term {term}); unless it claims it anew it lapses in {rest_ms} ms",
@@ -88,14 +83,12 @@ SENTENCES: Mapping[str, str] = {
     "stale": "{node} was here with epoch {epoch} of lineage {lineage}, newer than epoch {asked_epoch} of lineage {asked_lineage}",
     "newer-question": "a newer question took its place",
     "own-node": "{node} must ask on its own node; this is {here}",
-    # ---- other nodes on the disk
     "peer-unknown": "whether {node} writes to the disk is not known yet",
     "peer-silent": "{node} does not write to the disk",
     "peer-lives": "{node} lives on the disk although its heartbeats are gone; {manager}",
     "manager-silent": "its manager is silent",
     "sees": "sees {nodes:spaced}",
     "sees-nobody": "sees nobody",
-    # ---- letters, by which a node is ended
     "being-ended": "this node is being ended by a letter on the disk",
     "letter-by": "a letter on the quorum disk, written by node {node}: {cause}",
     "letter": "a letter on the quorum disk: {cause}",

@@ -25,7 +25,6 @@ SENTENCES: Mapping[str, str] = {
     "arbiter": "{file}: arbiter {arbiter}",
     "place-on-node": "{node}, {place}",
     "nodes": "{nodes:listed}",
-    # ---- fencing
     "no-fencing": "No fencing device is configured. A node that does not answer cannot be switched off, so nobody knows whether it still "
     "writes; therefore no service is started, and none would be taken over",
     "configure-devices": "Configure" + _KINDS,
@@ -39,7 +38,8 @@ SENTENCES: Mapping[str, str] = {
     "the other stops; but a machine that hangs and wakes up later writes for a moment before it notices",
     "give-watchdogs": "Give every node a watchdog (`modprobe softdog` where there is no hardware one)",
     "fencing-disabled": _OFF + "and its services are started a second time",
-    "fencing-disabled-refused": _OFF + "and these nodes have no other defence. Therefore nothing that must not run twice is started",
+    "fencing-disabled-refused": _OFF
+    + "and these nodes have no other defence. Therefore nothing that must not run twice is started",
     "switch-on": "The devices are there: switch it on{accept}",
     "configure-and-switch-on": "Configure a device for each node, then switch it on{accept}",
     "or-accept": " (or accept that services may run twice: `crm configure property {option}={value}`)",
@@ -70,7 +70,8 @@ SENTENCES: Mapping[str, str] = {
     "away, `stonith_admin --reboot {node}` switches {node} off and on, and `crm node online {node}` lets it serve again. Ask the device "
     "now, which switches nothing",
     "fencing-untested": _UNTESTED,
-    "fencing-untested-race": _UNTESTED + "; and how long it takes decides by how much one of the two must be first when both may shoot",
+    "fencing-untested-race": _UNTESTED
+    + "; and how long it takes decides by how much one of the two must be first when both may shoot",
     "try-fencing-later": "Try it when all nodes are online again, at a quiet time: the node is switched off and on",
     "mend-device-later": "Mend the device now, and test the fencing when all nodes are online again. To ask the device, which switches "
     "nothing",
@@ -82,11 +83,11 @@ SENTENCES: Mapping[str, str] = {
     "lengthen-lead": "Make the lead longer than the device needs",
     "lengthen-lead-not-delays": "Take out the devices' delays, which count in place of the head start, and make that longer than a device "
     "needs",
-    # ---- quorum and arbiters
     "policy-overrides-arbiter": "no-quorum-policy={policy} lets the side go on that the arbiter has refused, and nothing switches it off",
     "stop-side": "Let the side without quorum stop",
     "policy-ignore-unfenced": _IGNORED + ", and no fencing ends the others: services run twice",
-    "policy-ignore-two": _IGNORED + ". With two nodes that is what two_node is for, which also waits for the peer after a boot",
+    "policy-ignore-two": _IGNORED
+    + ". With two nodes that is what two_node is for, which also waits for the peer after a boot",
     "policy-ignore-many": _IGNORED + ": one node whose cable is out may switch off all the others",
     "stop-part": "Let the part without quorum stop",
     "write-two-node": "Write this into quorate.toml on both nodes and start them anew, one after the other; then change the policy",
@@ -94,7 +95,6 @@ SENTENCES: Mapping[str, str] = {
     "arbiter-delays-only": "{names:listed} cannot decide between the two nodes: a delay makes nothing safe: in the end both serve",
     "add-defence": "Configure fencing, or an arbiter that grants to one side at a time: a lock service outside the two nodes "
     "(`quorate-arbiter`), a quorum disk or a witness, in place of two_node",
-    # ---- paths
     "shared-path": "The heartbeat links {one} and {other} fail together: {why}",
     "same-network": "both are in the network {network}, so the kernel sends them by one card, and one switch carries both",
     "same-card": "both go through the card {card}, so one cable carries both",
@@ -106,7 +106,6 @@ SENTENCES: Mapping[str, str] = {
     "arbiter-is-node": "The arbiter {arbiter} ({host}) is {node} itself: when {node} is lost, so is the arbiter, and the others stop",
     "use-gateway": "Use a third machine, such as the gateway",
     "use-third-machine": "Use a third machine, outside the cluster",
-    # ---- times
     "watchdog-wait-unused": "stonith-watchdog-timeout has no effect: each of the two nodes may go on alone (two_node or "
     "no-quorum-policy=ignore), so neither can count on the other's end",
     "add-device-or-arbiter": "Configure a fencing device, or an arbiter that votes in place of two_node",
@@ -129,7 +128,6 @@ SENTENCES: Mapping[str, str] = {
     "zones-differ": "The nodes have different time zones ({zones}): rules with dates go by that of the DC, and turn at another time when "
     "another node is DC",
     "one-zone": "Give all nodes one time zone; a running node follows by itself",
-    # ---- services that are down, or would be
     "services": "{names:several}",
     "mend-service": "Mend the cause, then clean up the failure. The node's log has all that the agent has said",
     "wait-for-start": "Wait a minute. If it has not started by then, see what the cluster plans",
@@ -145,7 +143,6 @@ SENTENCES: Mapping[str, str] = {
     "see-ticket": "See on the other site that it holds the ticket",
     "after-fencing": "Wait until the fencing has ended. If the node then stays off, switch it on",
     "manage-again": "If the work is over, let the cluster look after the services again",
-    # ---- services
     "address-twice": "{names:listed} have the same address, {address}: they can run on two nodes, which then both answer for it. "
     "When one stops, it takes the address from the other",
     "remove-second-address": "Give one of them another address, or delete it",
@@ -171,7 +168,6 @@ SENTENCES: Mapping[str, str] = {
     "no-stickiness": "{names:several} {names:has|have} no resource-stickiness: when a node comes back, they may move to it, and each move "
     "interrupts them",
     "let-stay": "Let services stay where they run",
-    # ---- what runs
     "disk-full": "The disk that holds {directory} is {percent} % full: {megabytes} MB are left. When it is full, configuration changes "
     "are refused after a while, and services that write there fail",
     "run-directory-full": "The file system of the run directory {directory} is full or nearly so: {kilobytes} KiB and {inodes} inodes are "
@@ -237,7 +233,6 @@ SENTENCES: Mapping[str, str] = {
     "compare-settings": "Compare the two files, and start the node with the wrong one anew",
     "accepted-unknown": "{name!r} is accepted, and there is no such finding",
     "correct-accepted": "Correct it under [doctor], or remove it; `quorate doctor --codes` names them",
-    # ---- storage sets
     "set-without-home": "The storage set {name} has no home, so nobody is told when it was taken over, and it cannot be given back",
     "give-home": "Say where it belongs",
     "no-claim": "No resource takes the disks from {node} when it is dead: if it wakes up, it may still write to those of sets that "
@@ -256,7 +251,6 @@ SENTENCES: Mapping[str, str] = {
     "port-slow": "{monitor} believes that {port} has failed only after {patience_ms:seconds}, and its storage sets stay "
     "behind a dead port for so long",
     "look-twice": "Let it look twice within a second",
-    # ---- nodes that leave, or rest for a moment
     "cost": "{left}: {losses}",
     "members-left": "after this {members} of {nodes} nodes {members:is|are} left",
     "nobody-left": "after this no node is left",
@@ -266,7 +260,6 @@ SENTENCES: Mapping[str, str] = {
     "more": "{count} more",
     "just-coming": "{nodes:spaced} is just coming into the cluster",
     "reload-costs-quorum": "without {node} the cluster has no quorum for a moment, and services may stop; start the nodes that are away",
-    # ---- promises to self-fence
     "self-fencing": "Without a fence device that answers, a failover takes about {seconds} s. The price: {promises:clauses}",
     "mind-resets": "Nothing, if that suits you. Set a longer failover-time for databases that must stop cleanly, for crowded hosts, and if "
     "a switch that reboots can take all heartbeat links",

@@ -6,7 +6,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    # ---- what a node lacks
     "no-path": "{path} is missing{by}, and {reference} has it",
     "named-by": " ({by} names it)",
     "only-here": "{path} is missing on {reference}, where the service runs, and would be missed at its next start there; {node} has it",
@@ -72,7 +71,6 @@ SENTENCES: Mapping[str, str] = {
     "agent-refuses": "the agent {agent} refuses its parameters: {text}",
     "no-end": "it did not end in time",
     "exit-code": "exit code {code}",
-    # ---- what could not be looked at
     "no-stage": "the agent's own check was not run, because it could not be kept apart from the machine: {why}",
     "not-run": "{program} was not run as {user}, because {why}",
     "no-test-user": "{program} was not run, because there is no user {user}",

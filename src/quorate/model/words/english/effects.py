@@ -32,6 +32,5 @@ SENTENCES: Mapping[str, str] = {
     "done": "Done",
     "done-idle": "Done, and the cluster has carried it out",
     "done-busy": "Done. The cluster is still carrying it out",
-    # ---- what it costs that nodes leave
     "kept-by-arbiters": "{left}; quorum is kept with the vote of {arbiters:listed}",
 }

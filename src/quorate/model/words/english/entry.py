@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    # ---- the pages of the door itself
     "console": "Cluster console",
     "open": "Open the console",
     "opens": "Nothing is opened yet. The button opens the console for {hours} hours.",
@@ -13,7 +12,6 @@ SENTENCES: Mapping[str, str] = {
     "open-again": "To open it again, type this on a node:",
     "to-do": "What to do:",
     "no-page": "There is no such page.",
-    # ---- who may enter
     "no-session": "This browser has no session on this node.",
     "session-ended": "Your session has ended.",
     "used-link": "This link was used already: each one works once.",
@@ -25,14 +23,12 @@ SENTENCES: Mapping[str, str] = {
     "no-user": "This node has no user {user}, so nobody has the rights of {user} here. Create the user, or use another one.",
     "no-groups": "This node cannot find out who {user} is: its directory service does not answer",
     "busy": "Too many requests of this user are under way. Try again in a moment.",
-    # ---- links of alerts, and answers
     "no-incident": "The cluster does not remember this incident, or does not know of it yet.",
     "nothing-yet": "Nothing is done yet. The button sends the answer.",
     "taken": "Your answer is taken: it is in the log of the cluster and is acted upon.",
     "no-answer-token": "This is not an answer's token. Use the whole link of the alert.",
     "no-manager": "The manager of this node does not answer. Use the link of another node, or `quorate answer`.",
     "many-answers": "Too many answers are being checked. Try again in a moment.",
-    # ---- requests
     "foreign-origin": "This request comes from another site's page, so nothing was done.",
     "old-form": "This form is not of your present session, so nothing was done. Load the page again.",
     "too-many": "These are more than 10 requests a second. Wait a moment.",

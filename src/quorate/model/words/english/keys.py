@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    # ---- the file
     "no-file": "there is no key file",
     "make-or-fetch": "make the cluster's with `quorate keygen`, or fetch it with `quorate join`",
     "make-this-remote": "on a cluster node, `quorate remote-key NAME` makes that of this machine",
@@ -20,7 +19,6 @@ SENTENCES: Mapping[str, str] = {
     "too-long": "is too long for a key file; this is something else",
     "no-key-file": "is not a key file",
     "make-or-copy": "make one with `quorate keygen`, or copy it anew",
-    # ---- who may read it
     "open": "others may read or write it (mode {mode})",
     "close": "`chmod 0600 {file}`, and make a new key if somebody may have read this one",
     "mode-open": "mode {mode} lets others at the key",
@@ -28,7 +26,6 @@ SENTENCES: Mapping[str, str] = {
     "of-other": "belongs to user {owner}",
     "give-to-root": "chown it to root",
     "chown": "do `chown root:root {file}`",
-    # ---- the keys in it
     "none": "there is no key in this file",
     "make": "make one with `quorate keygen`",
     "damaged": "this is not a key of quorate or it is damaged",
@@ -37,7 +34,6 @@ SENTENCES: Mapping[str, str] = {
     "remove-one": "remove one",
     "too-many": "{count} keys are more than the {most} allowed",
     "remove-oldest": "remove the oldest",
-    # ---- of a remote node
     "of-cluster": "this is the key of a whole cluster",
     "not-of-remote": "this is no key of a remote node, or it is damaged",
     "make-remote-anew": "make the file anew with `quorate remote-key NAME` on a cluster node",

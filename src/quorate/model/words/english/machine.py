@@ -7,13 +7,11 @@ from collections.abc import Mapping
 _ONE_PROCESS = ", so quorate knows only the first process of each service, and others may live on after a stop"
 
 SENTENCES: Mapping[str, str] = {
-    # ---- files
     "no-file": "there is no such file",
     "write-settings": "write one with `quorate init`, fetch it with `quorate join`, or name it by QUORATE_CONFIG",
     "unread": "cannot be read ({error})",
     "correct-place": "correct its rights or its place",
     "be-root": "run as root",
-    # ---- who else may write
     "of-user": "belongs to {user}",
     "open-to-all": "can be written by everybody",
     "open-to-group": "can be written by the group {group}",
@@ -26,12 +24,10 @@ SENTENCES: Mapping[str, str] = {
     "groups-read-only": "control groups are mounted read-only here" + _ONE_PROCESS,
     "mount-groups": "mount cgroup2 writable (in Docker: --cgroupns=private and a writable /sys/fs/cgroup), and restart quorate",
     "make-accounts": "make them: `quorate setup`",
-    # ---- the node and its key
     "other-name": "this machine calls itself {here}, the file says {node}; agents that use the host's name may be confused",
     "make-equal": "make them equal",
     "key-changes": "the key is being changed from epoch {older} to {newer}",
     "finish-key": "`quorate key status` shows which nodes have it, `quorate keygen --finish` ends it",
-    # ---- addresses and ports
     "needrestart-restarts": "it restarts the unit quorate after an update of a library, which moves all services of this node",
     "let-it-reload": "let it call `quorate reload`",
     "dnf-reboots": "it reboots this node without asking the cluster, perhaps together with the others",
@@ -52,18 +48,15 @@ SENTENCES: Mapping[str, str] = {
     "correct-broadcast": "correct broadcast",
     "group-unreachable": "{group} cannot be reached by the interface of {address} ({error})",
     "switch-multicast-on": 'switch multicast on there (`ip link set DEVICE multicast on`) or use kind = "udp"',
-    # ---- the console
     "write-any-address": "write 0.0.0.0 for all that it has",
     "console-port-in-use": "port {port} is in use by another program (`ss -tlnp 'sport = :{port}'` shows it)",
     "choose-another": "choose another",
     "certificate-unread": "{path} cannot be read",
     "correct-certificate": "correct the path, or leave certificate and certificate_key out",
-    # ---- serial devices
     "load-serial-driver": "correct devices or load the driver",
     "not-serial": "{device} is not a serial device",
     "correct-devices": "correct devices",
     "device-refused": "{device} may not be read and written by this user",
-    # ---- directories and programs
     "no-directory": "{path} is not a directory",
     "name-another": "name another place",
     "make-or-name-another": "make it or name another place",
@@ -74,20 +67,16 @@ SENTENCES: Mapping[str, str] = {
     "part-directories": "one must survive a boot and the other must not",
     "no-program": "{program} cannot be executed",
     "install-program": "install it or correct the path",
-    # ---- the watchdog
     "no-watchdog": "{device}: {error}, so nothing ends this node when it hangs, and the others count on that",
     "load-watchdog": "load the driver (`modprobe softdog` where there is no hardware watchdog) and see that it is loaded at boot",
     "not-watchdog": "{device}: is no device",
     "correct-watchdog": "correct it under [watchdog]",
-    # ---- arbiters
     "arbiter-untried": "could not be tried ({error})",
     "try-arbiters": "see `quorate arbiters --try`",
-    # ---- Corosync
     "no-corosync": "corosync is not installed",
     "write-conf": "`quorate init --engine corosync` writes one",
     "no-corosync-key": "there is no key file",
     "make-corosync-key": "corosync-keygen makes one, the same for all nodes",
-    # ---- storage sets
     "write-into": "write into {file}",
     "make-it": "make it",
     "no-owner": "nobody sees in a volume group which controller has it, so a person may activate it on both",

@@ -9,12 +9,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    # ---- parts of sentences
     "names": "{names:spaced}{more}",
     "row": "{names:row}{more}",
     "and-more": " and {count} more",
     "no-answer": "no answer",
-    # ---- the top of a status
     "fencing-off": "FENCING IS SWITCHED OFF (stonith-enabled=false): a lost node is taken for off without proof",
     "quorum-ignored": "QUORUM IS IGNORED (no-quorum-policy=ignore): only fencing keeps two halves from serving at once",
     "forked": "FORKED CONFIGURATION: written without quorum on {where}",
@@ -96,7 +94,6 @@ SENTENCES: Mapping[str, str] = {
         "{device} SAID THAT {node} IS OFF, AND {node} RAN ON: no lost node is fenced with this device until it has truly fenced {node}. "
         "Mend it, then test it while {node} is online: stonith_admin --reboot {node}"
     ),
-    # ---- the cluster waits
     "scheduler-fails": "THE SCHEDULER FAILS on {node}: nothing is started, moved or recovered. \n"
     "A change of the configuration may be the cause: `quorate history` lists them. The last error: {error}",
     "slowed-down": (
@@ -139,7 +136,6 @@ SENTENCES: Mapping[str, str] = {
         "If {nodes:it is|they are} off, start {nodes:it|them}. "
         "Only if too many nodes are certainly off for good, make a new cluster from those that are left (docs/operations.md)"
     ),
-    # ---- what a node held waits
     "engine-expected": (
         "{node} answers, but its engine has ended: it is given up to {seconds} s to start again, and nothing is taken over from it"
     ),
@@ -185,7 +181,6 @@ SENTENCES: Mapping[str, str] = {
         "{node} left the cluster while {services} ran there: nobody watches that, and it is not started elsewhere. \nStart the "
         "cluster software of {node} again; or, if its power is off for certain, say so: {command}"
     ),
-    # ---- a node that is alive and not in the cluster: what shows it, what it means, what keeps it out
     "life-key": "packets from {address} on link {link} are made with another key than this cluster's",
     "life-engine": "packets from {address} on link {link} are those of another engine",
     "life-packets": "packets of its cluster software arrive from {address} on link {link}, and cannot be used here",

@@ -5,10 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    # ---- places
     "node": "node {node}",
     "ring": "ring {ring}",
-    # ---- the configuration
     "rests": "{problem}; it stays in the configuration and rests",
     "bundle": (
         "its containers are started anew, with `quorate remote` in place of pacemaker-remoted; put quorate into the image first "
@@ -26,7 +24,6 @@ SENTENCES: Mapping[str, str] = {
         "becomes an arbiter of kind disk (docs/quorum-disk.md)"
     ),
     "agent-missing": "is not installed on this node; {resources:row} cannot run here until it is",
-    # ---- Corosync's file
     "other-name": "{given!r} cannot be a name here; it becomes {name}",
     "ring-of-some": "{nodes:and} has no address on it, so it is left out; a link joins all nodes here",
     "ring-lost": "is not taken over ({network:row}): which addresses the nodes have there is not known; add them as one more [[links]]",
@@ -37,7 +34,6 @@ SENTENCES: Mapping[str, str] = {
     "no-group": 'nodes write to each other and not to a group; kind = "multicast" does the latter',
     "no-nozzle": "a network device over the links of the cluster has no counterpart",
     "great-id": "its id {former} is greater than ids are here; it becomes {id}, in the configuration too",
-    # ---- quorum
     "two-node-of-many": "there are {count} nodes, so it means nothing and is left out",
     "waits-by-two-node": "is on: two_node also switches it on in Corosync, and there it stays on",
     "last-man-of-two": "needs three nodes or more, and is left out",
@@ -59,7 +55,6 @@ SENTENCES: Mapping[str, str] = {
     "no-provider": "there was none, so Pacemaker went on without a majority; here the nodes vote",
     "expected-votes": "is {expected}; here the votes of the listed nodes count, {votes}",
     "no-downscale": "has no counterpart; last_man_standing = true lets nodes that stay away leave the count",
-    # ---- why a cluster cannot be taken over
     "no-such-node": "{file} has no node {node}; say which one this is with --node {names}",
     "not-this-machine": "{file} has no node with an address of this machine; say which one this is with --node {names}",
     "unfit": "{file} cannot be taken over: {key}: {problem}",

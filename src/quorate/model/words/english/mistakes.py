@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    # ---- the file
     "too-long": "is longer than {most} bytes",
     "no-configuration": "this is not a configuration of quorate",
     "no-mark": "is UTF-16 without a byte order mark",
@@ -13,7 +12,6 @@ SENTENCES: Mapping[str, str] = {
     "save-as-utf8": "save the file as UTF-8",
     "no-toml": "this is not TOML: {error}",
     "correct-line": "correct the line; texts stand in double quotes, tables in [brackets]",
-    # ---- tables and keys
     "no-table": "must be a table",
     "write-table": "write [{name}] on a line of its own and its keys below",
     "no-list": "must be a list of tables",
@@ -30,7 +28,6 @@ SENTENCES: Mapping[str, str] = {
     "did-you-mean": "did you mean {name!r}?",
     "missing": "is missing",
     "write-key": "write {name} = ... : {text}",
-    # ---- values
     "no-text": "{value} is not a text in quotes",
     "no-name": "{value} is not a name (letters, digits, _ - . ; at most 64)",
     "no-path": "{value} is not an absolute path",
@@ -58,10 +55,8 @@ SENTENCES: Mapping[str, str] = {
     "empty": "is empty",
     "begin-with-slash": "begin it with /",
     "begin-or-empty": "begin it with /, or leave it empty",
-    # ---- the token
     "token-min": "{value} ms is not between {least} ms and token_ms ({most} ms)",
     "token-between": "use a number between the two, or 0 for a token that does not adapt",
-    # ---- nodes
     "name-twice": "{name!r} is the name of two nodes",
     "own-name": "give each node its own name",
     "not-in-nodes": "this node, {node!r}, is not in the list of nodes",
@@ -74,7 +69,6 @@ SENTENCES: Mapping[str, str] = {
     "own-id": "give each node its own id",
     "no-votes": "no node has a vote",
     "give-votes": "give votes = 1 to at least one node",
-    # ---- links
     "link-of-heartbeat": "{kind} is a link of the embedded engine, and engine is corosync (knet sends to each node)",
     "write-udp": 'write kind = "udp", or engine = "heartbeat"',
     "key-of-others": "belongs to a {kinds:or} link, and this one is {kind}",
@@ -91,7 +85,6 @@ SENTENCES: Mapping[str, str] = {
     "other-network": "use another network, or at least another port",
     "no-path-between": "{one} and {other} have no heartbeat path",
     "add-link-between": "add a udp link, or a serial link between the two",
-    # ---- addresses of links
     "write-addresses": 'write addresses = {{ NODE = "ADDRESS", ... }} with every node',
     "no-address-for": "this link has no address for {nodes:row}",
     "add-addresses": "add one for every node",
@@ -118,14 +111,12 @@ SENTENCES: Mapping[str, str] = {
     "use-kind-multicast": 'use kind = "multicast" with a group as "ff05::7:1"',
     "no-ipv4": "{value!r} is not an IPv4 address",
     "no-broadcast": "{address} is not a broadcast address",
-    "write-broadcast": "write the network's, as \"10.0.0.255\"",
-    # ---- serial links
+    "write-broadcast": 'write the network\'s, as "10.0.0.255"',
     "write-devices": 'write devices = {{ NODE = "/dev/ttyS0", OTHER = "/dev/ttyS0" }}',
     "serial-of-two": "a serial line joins exactly two nodes, and {count} are named",
     "name-two": "name the two at its ends; use one link for each pair",
     "no-device": "{value!r} of {node} is not an absolute path",
     "write-device": "write the device as /dev/...",
-    # ---- quorum
     "two-node-of-many": "two_node is set but there are {count} nodes",
     "two-node-off": "set it to false; it is for clusters of exactly two",
     "two-node-and-arbiter": "two_node lets either node go on alone, and the arbiter {arbiters:row} is there so that only one of them does",
@@ -137,7 +128,6 @@ SENTENCES: Mapping[str, str] = {
     "remove-last-man": "remove it; use two_node with fencing, or an arbiter",
     "write-breakers": "write lowest, highest, or names of nodes separated by spaces",
     "write-watchdog": "write it as /dev/watchdog",
-    # ---- arbiters
     "arbiter-twice": "{name!r} is the name of two arbiters",
     "own-arbiter-name": "give each arbiter its own name",
     "no-option": "{value} cannot be an option",
@@ -159,7 +149,6 @@ SENTENCES: Mapping[str, str] = {
     "alarm-earlier": "make it shorter than takeover_ms",
     "arbiters-outvote": "the arbiters have {votes} votes and all nodes together {of_nodes}: without them nobody could ever serve",
     "fewer-votes": "give the arbiters fewer votes than the nodes",
-    # ---- alerts and the console
     "no-socket": "{value!r} is not an address and a port",
     "write-socket": 'write it as "192.168.1.11:{port}"',
     "no-answer-url": "is missing, and answer_listen names no address that could stand in a link",
@@ -175,7 +164,6 @@ SENTENCES: Mapping[str, str] = {
     "write-at-most": "write at most {most}",
     "port-of-root": "only root may listen on port {port}, and the console runs without its rights",
     "other-console-port": "choose a port from {least} on, and a proxy or a rule of the firewall for this one",
-    # ---- other files in TOML
     "other-than-toml": "is not TOML: {error}",
     "correct-text": "correct it there; texts stand in double quotes",
     "correct-it": "correct it there",

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    # ---- every page
     "skip": "Skip to the content",
     "way": "Where you are",
     "overview": "Overview",
@@ -23,7 +22,6 @@ SENTENCES: Mapping[str, str] = {
     "days": "{count} days",
     "row": "{names:row}",
     "more": "{count} more",
-    # ---- overview
     "time-left": "{left} left, until {until}",
     "may-not-answer": "You may look, but not answer.",
     "going-on": "{at}: {what}",
@@ -38,7 +36,6 @@ SENTENCES: Mapping[str, str] = {
     "picture": "Nodes and the links between them",
     "links-down": "{names:Link|Links} down: {names:row}",
     "arbiters": "Arbiters",
-    # ---- how a resource stands
     "runs": "Runs on {nodes:several}",
     "promoted": "Promoted on {nodes:several}",
     "also": "{one}, {other}",
@@ -57,7 +54,6 @@ SENTENCES: Mapping[str, str] = {
     "unwatched": "In maintenance: the cluster does not watch it",
     "unmanaged": "Not managed: the cluster neither starts nor stops it",
     "has-failed": "Runs again after {count} {count:failure|failures}",
-    # ---- how a node stands
     "node-online": "Online",
     "node-joining": "Is joining",
     "node-absent": "Lost",
@@ -81,14 +77,12 @@ SENTENCES: Mapping[str, str] = {
     "link-off": "Silent, because the node is off",
     "link-down": "Does not work, seen from {node}",
     "attributes": "{count} {count:attribute|attributes}",
-    # ---- how an arbiter stands
     "arbiter-granted": "Lets this side run the services",
     "arbiter-free": "Answers, and is not needed",
     "arbiter-refused": "Does not let this side take over",
     "arbiter-postpones": "Lets a takeover wait",
     "arbiter-silent": "Does not answer",
     "arbiter-unknown": "Was not asked yet",
-    # ---- a resource
     "failures": "Failures",
     "failure": "{operation} on {node}: {reason}",
     "where": "Where it can run",
@@ -101,7 +95,6 @@ SENTENCES: Mapping[str, str] = {
     "would-help": "It would run here:",
     "inside": "Inside",
     "agent": "Agent {agent}",
-    # ---- why a resource may run somewhere, or not
     "why-forbids": "The constraint {subject} forbids it",
     "why-against": "The constraint {subject} speaks against it",
     "why-for": "The constraint {subject} speaks for it",
@@ -127,7 +120,6 @@ SENTENCES: Mapping[str, str] = {
     "why-promotion": "It is chosen for promotion",
     "why-waiting": "The cluster waits for something else first",
     "why-removed": "It is no longer configured",
-    # ---- buttons
     "acts": "What you can do",
     "do-cleanup": "Forget the failures",
     "do-move-here": "Move it here",
@@ -145,7 +137,6 @@ SENTENCES: Mapping[str, str] = {
     "do-confirm": "I know that it is off",
     "do-reboot": "Restart by force",
     "do-off": "Switch off by force",
-    # ---- acts
     "act-standby": "Put {node} into standby",
     "act-standby-off": "End the standby of {node}",
     "act-maintenance": "Begin maintenance of {name}",
@@ -187,20 +178,17 @@ SENTENCES: Mapping[str, str] = {
     "each-away": "How long each service is away",
     "steps": "{count} {count:step|steps} of the cluster",
     "difference": "Changes of the configuration",
-    # ---- a staged change
     "change": "Change",
     "change-ask": "Make the change {name}?",
     "change-by": "Prepared by {user} at {at}",
     "stale": "The configuration has changed since this was prepared. Prepare it again.",
     "commit": "Make the change",
     "drop": "Throw it away",
-    # ---- an incident
     "forgotten": "The cluster does not list this incident any more.",
     "incident": "Incident",
     "goes-on": "Began at {at}, {span} ago, and is not over",
     "time-line": "Time line",
     "events": "What happened",
-    # ---- the proof
     "proof": "What if something fails?",
     "proof-about": "The console plays every single fault on a model of this cluster. Nothing real is started, stopped or fenced. This "
     "takes from some seconds to some minutes.",
@@ -228,7 +216,6 @@ SENTENCES: Mapping[str, str] = {
     "end-not-played": "This could not be played",
     "worse": "Worse: {end} (now: {was})",
     "better": "Better: {end} (now: {was})",
-    # ---- refusals
     "status-400": "This cannot be done",
     "status-403": "You may not do this",
     "status-404": "There is no such thing here",

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    # ---- faults
     "no-fault": "without any fault",
     "nothing-fails": "nothing fails",
     "then": "{first}, then {second}",
@@ -40,7 +39,6 @@ SENTENCES: Mapping[str, str] = {
     "dies": "{service} dies",
     "dies-fails": "{service} dies, its {operation} fails",
     "dies-late": "{service} dies, its {operation} times out",
-    # ---- how it ends, and why
     "names-more": "{names:spaced} and {count} more",
     "several": "{parts:clauses}",
     "because": "{whom}: {why}",

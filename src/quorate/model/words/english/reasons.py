@@ -6,7 +6,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    # ---- results of agents, as `crm_mon` says them
     "error": "error",
     "arguments": "invalid parameter",
     "unimplemented": "unimplemented feature",
@@ -28,7 +27,6 @@ SENTENCES: Mapping[str, str] = {
     "not-now": "Cannot execute now",
     "no-device": "No fence device",
     "no-secrets": "CIB secrets unavailable",
-    # ---- why a node is fenced
     "asked": "asked for by {user}",
     "confirmed": "confirmed by the operator",
     "confirmed-by": "confirmed by {user}",
@@ -71,7 +69,6 @@ SENTENCES: Mapping[str, str] = {
     "detail": ": {text}",
     "fence": "Fence ({action}) {node}",
     "fence-why": "Fence ({action}) {node} '{reason}'",
-    # ---- why an action failed, or was not executed
     "no-such-agent": "{agent} is not installed here",
     "agent-not-found": "{agent} is not installed: no {file} in {folders:row}",
     "no-agents-name": "{agent} is not the name of an agent",
@@ -112,7 +109,6 @@ SENTENCES: Mapping[str, str] = {
     "link-stopped": "the connection was stopped",
     "link-anew": "the connection is made anew",
     "unanswered": "{node} gave no answer",
-    # ---- why a fencing failed
     "step-off": "{device} off: {why}",
     "step-on": "{device} on: {why}",
     "step-reboot": "{device} reboot: {why}",
@@ -142,11 +138,9 @@ SENTENCES: Mapping[str, str] = {
     "target-booted": "the target has booted since",
     "not-committed": "not carried out: it was not committed before the view changed, or its executor's manager began anew",
     "unknown-reason": "no reason is known",
-    # ---- who has done something
     "link": "the link of {incident}",
     "cluster": "the cluster",
     "other-node": "another node",
-    # ---- refusals
     "no-resource": "There is no resource {resource}",
     "no-node": "There is no node {node}",
     "no-incident": "The cluster does not remember an incident {incident}",

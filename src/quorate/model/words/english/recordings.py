@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    # ---- the file
     "no-recording": "it is no recording",
     "other-format": "it has format {number}, and this release reads formats up to {known}: use the release that wrote it",
     "no-checkpoint": "it ends before its first checkpoint",
@@ -13,7 +12,6 @@ SENTENCES: Mapping[str, str] = {
     "cut-off": "it is cut off",
     "damaged": "it is damaged",
     "part-long": "a part of it has more than {most} bytes",
-    # ---- a checkpoint
     "too-long": "it has more than {most} bytes",
     "other-release": "it is damaged, or of another release, which can play it ({why})",
     "no-end": "it has no end",
@@ -31,11 +29,9 @@ SENTENCES: Mapping[str, str] = {
     "no-document": "it names a configuration that it does not hold",
     "no-manager": "it holds no manager but {kind}",
     "not-whole": "its manager is not whole: {why}",
-    # ---- events
     "no-events": "it holds no events: {error}",
     "unknown-event": "it has an event that this release does not know: {kind}",
     "bad-event": "a {kind} in it cannot be read: {error}",
-    # ---- secrets in it
     "packed-message": "a message in it cannot be unpacked: {error}",
     "message-long": "a message in it is too large",
     "secret-left": "a secret stands in it where none is expected",

@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    # ---- any request
     "character": "{field} holds the character {character}, which no configuration can",
     "long-id": "the id of a request can have {most} characters, not {count}",
     "restricted": "{user} is restricted by acls and may not ask for this",
@@ -23,11 +22,9 @@ SENTENCES: Mapping[str, str] = {
     "not-idle": "the cluster is not idle yet",
     "no-node": "{node} is not a node of this cluster",
     "no-alert": "{kind!r} is no kind of alert that may be raised; use one of {kinds:row}",
-    # ---- reading the configuration
     "reads-nothing": "{user} may read nothing of the CIB (acls)",
     "no-section": "no such section or element in the CIB",
     "slow-search": "{search!r} may take long, so the cluster's manager does not search for it: ask for the section and search in that",
-    # ---- changing the configuration
     "no-quorum": "this partition may not change the configuration: no quorum",
     "node-not-off": "this partition may not change the configuration until {node} is back or known to be off. If its power is off for "
     "certain: stonith_admin --confirm {node}",
@@ -65,13 +62,10 @@ SENTENCES: Mapping[str, str] = {
     "no-patch-path": "{path!r} is no path of a patch set; `crm_diff` writes them",
     "nothing-matches": "No such device or address: nothing matches {xpath}",
     "no-expression": "{name!r} is no regular expression: {error}",
-    # ---- taking a node out
     "is-remote": "{node} is a remote node; delete the resource that connects it first",
     "is-member": "{node} is a member; stop it first",
     "may-be-on": "{node} is not known to be off; fence it or confirm that it is off (stonith_admin --confirm {node}) first",
-    # ---- histories
     "no-history": "{resource} has no history on {node}",
-    # ---- fencing
     "just-fenced": "{node} was fenced a moment ago; not done twice",
     "no-node-no-device": "{node} is not a node of this cluster, and no device can fence it",
     "fencing-dropped": "{node} is not fenced: the request was dropped as the members changed; ask again",
@@ -82,7 +76,6 @@ SENTENCES: Mapping[str, str] = {
     "ticket-taken-here": "ticket {ticket} is taken away on this side only, which has no quorum; the other nodes are told when there is one",
     "fencing-not-begun": "{node} is not fenced: nobody could begin it in time, and nobody will; ask again if it should be",
     "is-back": "{node} is a member again and alive; nothing was changed",
-    # ---- the takeover of a lost node
     "no-word": "{word!r} is no word for a takeover; say now or no",
     "answer-used": "this answer about {node} was used already; nothing more is done",
     "answer-used-so": "this answer about {node} was used already: {outcome}; nothing more is done",
@@ -97,7 +90,6 @@ SENTENCES: Mapping[str, str] = {
     "answered": (
         "an answer about {node} has been given already ({word}); nothing more is done. Who wants something else says `quorate takeover`"
     ),
-    # ---- the cluster's settings
     "too-many-changes": "too many changes are open; try again",
     "not-joined-wait": "this node has not joined the cluster yet; try again in a moment",
     "settings-no-quorum": "this partition may not change the settings: it has no quorum",
@@ -123,7 +115,6 @@ SENTENCES: Mapping[str, str] = {
         "it is off (stonith_admin --confirm {node})"
     ),
     "still-in-ring": "Corosync still runs on {nodes:spaced}; stop it there first: systemctl stop corosync",
-    # ---- another engine
     "engine-alone": "the engine is changed by itself: `quorate engine {engine}`; then the rest",
     "engine-under-way": "the engine is being changed already; look at `quorate settings` in a moment",
     "engine-needs-all": (
@@ -135,15 +126,12 @@ SENTENCES: Mapping[str, str] = {
     "engine-missed": (
         "{nodes:spaced} did not come into the cluster on {engine} within {meet_ms:seconds}; {former} is back, and the logs say more"
     ),
-    # ---- remote nodes
     "name-taken": "{node} is a member of the cluster; a remote node needs a name of its own",
     "knows-no-bundles": (
         "{resource} would run inside a bundle, and {nodes:spaced} runs an older release, which cannot do that; upgrade it first"
     ),
     "knows-no-remote": "{node} would be a remote node, and {nodes:spaced} runs an older release, which knows none; upgrade it first",
-    # ---- the settings in the configuration
     "no-settings": "these are no settings: {error}",
-    # ---- attributes, and what else cannot be done
     "unset": "attribute {name!r} is not set",
     "unset-on": "attribute {name!r} is not set on {node}",
     "or-not-readable": "{problem}, or {user} may not read it (acls)",

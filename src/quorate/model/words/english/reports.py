@@ -7,16 +7,22 @@ from collections.abc import Mapping
 _NETWORK = "check the interface, its address and the route"
 
 SENTENCES: Mapping[str, tuple[str, ...]] = {
-    # ---- processes
     "started": ("{process} started (version {version})", "The engine started with token {token_ms} ms"),
     "stopping": ("{process} stops: {cause}", "The engine says good-bye: {cause}"),
     "cannot-start": ("Cannot start: {error}",),
     "no-link-yet": ("No heartbeat link can be opened yet, so this node waits: {cause}",),
     "realtime-refused": ("{what}",),
     "unconfined": ("{what}",),
-    "settings": ("Advice: {advice}", "The engine works by the settings of epoch {epoch}: {nodes} nodes, token {token_ms} ms"),
-    "silence-allowed": ("A node is lost after {wait_ms} ms of silence, as the links are at present (token_ms is {token_ms})",),
-    "settings-late": ("Nodes {nodes} have not got the settings of epoch {epoch} yet; until then the engine works by the former too",),
+    "settings": (
+        "Advice: {advice}",
+        "The engine works by the settings of epoch {epoch}: {nodes} nodes, token {token_ms} ms",
+    ),
+    "silence-allowed": (
+        "A node is lost after {wait_ms} ms of silence, as the links are at present (token_ms is {token_ms})",
+    ),
+    "settings-late": (
+        "Nodes {nodes} have not got the settings of epoch {epoch} yet; until then the engine works by the former too",
+    ),
     "corosync-missing": ("Corosync does not answer: {error}",),
     "corosync-found": ("Corosync answers",),
     "corosync-unchanged": ("Corosync does not run by the present settings: {error}",),
@@ -24,7 +30,9 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "facts-unreadable": ("What the former manager of this node knew cannot be read ({text}): it is learned anew",),
     "log-file": ("{file} cannot be written ({error}): the log goes to standard error",),
     "engine-gone": ("The engine is gone: {cause}",),
-    "refusals-unheard": ("A killed engine elsewhere cannot be told from a dead machine here ({cause}): its node is fenced at once",),
+    "refusals-unheard": (
+        "A killed engine elsewhere cannot be told from a dead machine here ({cause}): its node is fenced at once",
+    ),
     "found-twice": ("{resource} was found running on several nodes at once ({nodes}): its data may be damaged",),
     "engine-awaited": (
         "The engine of {node} has ended, and its machine answers: it is given up to {grace_ms} ms to start again before the node counts as "
@@ -38,7 +46,9 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     ),
     "manager-lapsed": ("The manager of {node} has been gone for {grace_ms} ms: the node counts as lost",),
     "manager-killed": ("The manager showed no sign of life for {age_ms} ms and is killed; it is started again",),
-    "manager-fails": ("The manager failed {times} times in a minute: this node goes down, so that the others fence it",),
+    "manager-fails": (
+        "The manager failed {times} times in a minute: this node goes down, so that the others fence it",
+    ),
     "child-ended": ("{child} ended ({how}); it is started again in {delay_ms} ms",),
     "store": ("{what}",),
     "reloaded": ("All processes of this node run as version {version}",),
@@ -49,13 +59,14 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "client-refused": ("A client of user {uid} was refused: only root and members of the group {group} may ask",),
     "client-cut": ("A client was cut: {cause}",),
     "orphan": ("An action of a former manager ({what}, process {pid}): {outcome}",),
-    "part-disabled": ("The part \"{part}\" is disabled after an error in quorate: {error}. Services keep running",),
+    "part-disabled": ('The part "{part}" is disabled after an error in quorate: {error}. Services keep running',),
     "internal-error": ("An error of the program itself: {at}",),
     "self-fencing": ("This node ends itself ({how}): {cause}", "This node ends itself: {cause}"),
     "self-fencing-failed": ("Self-fencing by {command} failed: {error}",),
-    # ---- remote nodes
     "remote-connected": ("The remote node {node} is connected",),
-    "remote-silent": ("The connection to the remote node {node} has ended ({cause}); it is called again for {patience_s} s",),
+    "remote-silent": (
+        "The connection to the remote node {node} has ended ({cause}); it is called again for {patience_s} s",
+    ),
     "remote-answers": ("The remote node {node} answers again: what failed is forgotten, and it is connected",),
     "remote-lost": ("The remote node {node} is lost: {cause}",),
     "remote-moved": ("The remote node {node} is served by another node",),
@@ -63,14 +74,14 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "remote-session-ended": ("{host} does not serve this remote node any more: {cause}; what runs here runs on",),
     "remote-caller": ("A caller from {peer} was sent away: {cause}",),
     "remote-values": ("Secrets of resources cannot be kept here: {error}",),
-    "remote-not-renewed": ("{file} cannot be written: {error}; on a cluster node, `quorate remote-key {node}` makes it anew",),
+    "remote-not-renewed": (
+        "{file} cannot be written: {error}; on a cluster node, `quorate remote-key {node}` makes it anew",
+    ),
     "remote-renewed": ("{file} holds the cluster's new key for this node",),
-    # ---- disks of the node
     "disk-read-only": ("An error has made the file system {place} read-only",),
     "disk-frozen": ("The disk of {place} has not answered for half a minute",),
     "disk-suspended": ("The disk of {place} has been suspended for half a minute",),
     "disk-well": ("The disk of {place} works again",),
-    # ---- quorum disk, watchdog
     "disk-fails": ("Quorum disk {arbiter}: {error}",),
     "disk-works": ("Quorum disk {arbiter} can be read and written",),
     "disk-slot": ("Quorum disk {arbiter}: the slot of {node} {cause}",),
@@ -79,27 +90,34 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "disk-foreign": ("Quorum disk {arbiter}: {cause}",),
     "disk-letter": ("This node is told to end itself ({how}) by {cause}",),
     "watchdog-armed": ("{device} is armed: this node goes down when it is not fed for {timeout_ms} ms",),
-    "watchdog-slower": ("{device} cannot wait as little as {wanted_ms} ms and waits {timeout_ms} ms, so a failover takes longer",),
+    "watchdog-slower": (
+        "{device} cannot wait as little as {wanted_ms} ms and waits {timeout_ms} ms, so a failover takes longer",
+    ),
     "watchdog-stays": ("{device} {why}",),
     "watchdog-strikes": ("{device} cannot be disarmed (nowayout): this node goes down within {timeout_ms} ms",),
     "watchdog-fed": ("{device} is fed again",),
-    "watchdog-starves": ("No sign of life of {names}: the watchdog is not fed any more and strikes within {timeout_ms} ms",),
+    "watchdog-starves": (
+        "No sign of life of {names}: the watchdog is not fed any more and strikes within {timeout_ms} ms",
+    ),
     "renewal-late": (
         "A majority of the votes has not answered for {age_ms} ms: this node self-fences in {left_ms} ms if it still runs a service",
     ),
-    "renewal-back": ("This node no longer has to self-fence: a majority of the votes has answered, or its services have stopped",),
+    "renewal-back": (
+        "This node no longer has to self-fence: a majority of the votes has answered, or its services have stopped",
+    ),
     "watchdog-missed": (
         "{device} was not fed for more than {timeout_ms} ms and did not strike, as when the machine slept: the others count on "
         "this node's end, so it ends itself",
     ),
     "watchdog-fails": ("The watchdog: {error}",),
-    # ---- storage
     "storage-failed": (
         "{what} could not be made durable: {error}",
         "This node cannot keep the configuration and leaves the group: {error}",
     ),
     "storage-low": ("Changes are stored in the room kept back for a full disk: {text}",),
-    "run-directory-full": ("The run directory {directory} is full or cannot be written: {error}. Services keep running; free some space",),
+    "run-directory-full": (
+        "The run directory {directory} is full or cannot be written: {error}. Services keep running; free some space",
+    ),
     "run-directory-room": ("The run directory {directory} has room again",),
     "storage-room": ("The disk has room again",),
     "storage-hangs": ("The disk has not answered for {after_s} s: this manager ends, the others need not wait for it",),
@@ -107,15 +125,19 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "journal-record": ("A change in the journal could not be applied and those behind it are not used: {text}",),
     "fork-kept": ("A configuration that the cluster has not chosen is kept as {file}",),
     "history-failed": ("The history of the configuration is not written ({error}); the configuration itself is safe",),
-    "recording-ended": ("Nothing is recorded for `quorate replay` any more ({error}); the cluster itself is not affected",),
+    "recording-ended": (
+        "Nothing is recorded for `quorate replay` any more ({error}); the cluster itself is not affected",
+    ),
     "recording-again": ("The disk has room again: what this node hears is recorded for `quorate replay`",),
     "counter-damaged": ("{file} is damaged ({error}); the wall clock takes its place",),
-    # ---- links and views
     "link-up": ("{peer} is heard on link {link} ({cause})",),
     "link-down": ("{peer} is not heard on link {link} any more: {cause}",),
     "link-open": ("Link {link} is open again",),
     "link-fault": ("Link {link}: {cause}; it is tried again until it works",),
-    "view-changed": ("The group is now {members}; up: {nodes}; lost: {lost}", "The group is now {members}; up: {nodes}"),
+    "view-changed": (
+        "The group is now {members}; up: {nodes}; lost: {lost}",
+        "The group is now {members}; up: {nodes}",
+    ),
     "paused": ("The engine stood still for {gap_ms} ms; it accuses nobody",),
     "departure-late": ("The cluster did not let this node go within shutdown-escalation: it goes without its word",),
     "no-view": ("No group for {after_s} s: this node stops what it runs",),
@@ -195,7 +217,6 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "wire-method-differs": (
         "{peer} sends on link {link} by {theirs}, this node by {ours}; make `kind` of that link equal in quorate.toml on all nodes",
     ),
-    # ---- why a link is silent (core/membership/causes)
     "cause-own-port": (
         "Link {link}: this node's own card is switched off, has no carrier or has lost the address {own}; see `ip address`, the cable and "
         "the switch's port",
@@ -235,7 +256,6 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
         "Nothing answers at {address} on link {link}: {peer} is off, or the switch or cable between is dead, or its address is another one",
     ),
     "wire-send-error": ("Link {link}: {cause}; " + _NETWORK,),
-    # ---- the log and its roles
     "dc": ("{node} is the DC",),
     "dc-active": ("This node is the DC of {members}",),
     "update-begun": ("{text}",),
@@ -255,7 +275,9 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "waiting-ended": ("The cluster does not wait any more ({what})",),
     "quorum-gained": ("This partition has quorum",),
     "quorum-lost": ("This partition has no quorum",),
-    "settings-differ": ("{node} has other settings for what must be equal on all nodes; compare the quorate.toml files",),
+    "settings-differ": (
+        "{node} has other settings for what must be equal on all nodes; compare the quorate.toml files",
+    ),
     "settings-agreed": ("The cluster's settings are those of epoch {epoch} from now on",),
     "engine-changes": ("All nodes change their engine from {former} to {engine} in a moment",),
     "engine-sought": (
@@ -281,10 +303,11 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "configuration-lost": (
         "The cluster has chosen another configuration ({chosen}) than this node had ({had}); what was here is kept as {kept_as}",
     ),
-    "entry-refused": ("A request that this version cannot carry out was refused on every node ({entry}): {fault}; please report it",),
+    "entry-refused": (
+        "A request that this version cannot carry out was refused on every node ({entry}): {fault}; please report it",
+    ),
     "replica-differs": ("This node's state differs from that of {from}: it is taken anew",),
     "attribute-lost": ("{name} of {node} could not be written: too much waits for the cluster; set it again",),
-    # ---- arbiters
     "arbiter-says": ("Arbiter {arbiter}: {verdict}; {detail}", "Arbiter {arbiter}: {verdict}"),
     "arbiter-objects": ("Arbiter {arbiter} objects to {node}: {detail}",),
     "arbiter-silent": ("Arbiter {arbiter} gives no answer: {detail}",),
@@ -305,7 +328,6 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     ),
     "right-lapsed": ("The promise of {node} to self-fence has expired: its services can fail over",),
     "electorate-changes": ("The electorate becomes {voters}: {why}",),
-    # ---- transitions and actions
     "scheduler": ("The scheduler warns: {text}",),
     "scheduling-failed": ("Scheduling failed: {error}; its input is kept as {input}",),
     "transition-begun": ("Transition {number} begins, {actions} actions (input {input})",),
@@ -321,24 +343,35 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     "agent-says": ("{operation} of {resource} says: {text}", "{device} ({step} of {target}) says: {text}"),
     "agent-survives": ("The agent of {resource} ({operation}) could not be ended; what it does is not known",),
     "agent-slow": ("{operation} of {resource} takes long ({time} so far): {why}",),
-    "agent-slow-unexplained": ("{operation} of {resource} takes long ({time} so far), and no rule says why: {processes}",),
+    "agent-slow-unexplained": (
+        "{operation} of {resource} takes long ({time} so far), and no rule says why: {processes}",
+    ),
     "failure-held": ("{resource} is down, perhaps on purpose; this does not count as a failure yet",),
     "action-retried": ("{operation} of {resource} failed right after an event (code {rc}), and is tried again",),
-    "failed-start-forgotten": ("The start of {resource} had failed right after an event; this node may be tried again",),
+    "failed-start-forgotten": (
+        "The start of {resource} had failed right after an event; this node may be tried again",
+    ),
     "service-came-back": ("{resource} was started here outside the cluster, after its failure; it is probed again",),
-    "no-service-groups": ("Services have no control groups here ({why}): of each service only the first process is known",),
-    "stop-ended-more": ("{resource} is stopped; its agent had left processes of it running, which were ended too: {processes}",),
-    "stop-left-others": ("{resource} is stopped; processes that were started with it live on, and are left alone: {processes}",),
+    "no-service-groups": (
+        "Services have no control groups here ({why}): of each service only the first process is known",
+    ),
+    "stop-ended-more": (
+        "{resource} is stopped; its agent had left processes of it running, which were ended too: {processes}",
+    ),
+    "stop-left-others": (
+        "{resource} is stopped; processes that were started with it live on, and are left alone: {processes}",
+    ),
     "no-metadata": ("The metadata of {agent} cannot be used: {error}",),
     "stopping-all": ("Stopping everything here: {resources}",),
     "stop-failed": ("Stopping {resource} failed: {reason}",),
     "stop-all-failed": ("Could not stop {resources}",),
     "all-stopped": ("Everything here is stopped",),
-    # ---- fencing
     "fencing-requested": ("{target} is to be fenced ({action}) by {executor}: {cause}",),
     "fencing-begun": ("Fencing {target} ({action}) with {devices}: {cause}",),
     "fencing-queued": ("Device {device} is busy (pcmk_action_limit={limit}): the fencing of {target} waits its turn",),
-    "fencing-waits": ("{target} counts as fenced in {wait_ms} ms ({device}): until then it has surely ended itself or stopped",),
+    "fencing-waits": (
+        "{target} counts as fenced in {wait_ms} ms ({device}): until then it has surely ended itself or stopped",
+    ),
     "fencing-postponed": ("{target} is not fenced yet ({cause}): its takeover waits for time or for a person's word",),
     "fencing-head-start": (
         "{target} is fenced {delay_ms} ms from now: if it lives and should win, it has so much time to be first",
@@ -350,15 +383,21 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
         "[5] started: {started}; [6] neighbours told (ARP): {announced}",
     ),
     "fencing-step": ("Device {device} has done: {step} of {target}",),
-    "fencing-list-failed": ("Device {device} gave no list of the nodes that it can fence ({reason}); used instead: {instead}",),
+    "fencing-list-failed": (
+        "Device {device} gave no list of the nodes that it can fence ({reason}); used instead: {instead}",
+    ),
     "fencing-step-failed": ("Device {device} failed at {step} of {target}: {reason}",),
     "fencing-delayed": ("Device {device} waits {delay_ms} ms before it fences {target}",),
-    "fencing-no-executor": ("{target} must be fenced ({cause}), but no node here can: configure a stonith device for it",),
+    "fencing-no-executor": (
+        "{target} must be fenced ({cause}), but no node here can: configure a stonith device for it",
+    ),
     "fencing-devices-unusable": (
         "{target} must be fenced ({cause}), but no node that is up can use {devices}: start another node, or look at the device's "
         "location constraints",
     ),
-    "fencing-disabled": ("{node} is taken for off without fencing, because {option}: data may be damaged if it is not",),
+    "fencing-disabled": (
+        "{node} is taken for off without fencing, because {option}: data may be damaged if it is not",
+    ),
     "fenced-and-alive": (
         "{device} (run by {executor}) confirmed that this node was fenced, but it is alive: {remedy}",
     ),
@@ -368,7 +407,6 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
     ),
     "fenced": ("{target} is fenced ({action}, device {device}, by {executor}): {reason}",),
     "fencing-failed": ("Fencing {target} ({action}, device {device}, by {executor}) failed: {reason}",),
-    # ---- alerts
     "alert-again": ("Alert {alert} to {recipient} could not be told and is tried again in {delay_s} s: {reason}",),
     "alert-failed": ("Alert {alert} to {recipient} failed with code {rc}: {reason}",),
     "alert-timeout": ("Alert {alert} to {recipient} was ended at its timeout: {reason}",),
@@ -384,7 +422,10 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
         "{target} is lost. What it served is not taken over yet ({arbiter}); by itself it will be at {until} (seconds of 1970)",
         "{target} is lost. What it served is not taken over before a person says so ({arbiter})",
     ),
-    "takeover-decided": ("The takeover from {target}: {word}, by {by}", "The takeover from {target} waits no longer: {by}"),
+    "takeover-decided": (
+        "The takeover from {target}: {word}, by {by}",
+        "The takeover from {target} waits no longer: {by}",
+    ),
     "takeover-ended": ("Nothing waits for a word about {target} any more: it {how}",),
     "takeover-question": (
         "{target} is lost. Shall what it served be taken over now? {before} asked before have not answered",

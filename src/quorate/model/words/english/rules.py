@@ -8,7 +8,6 @@ SENTENCES: Mapping[str, str] = {
     "no-condition": "<{element} id='{id}'> is not a rule's condition",
     "incomplete": "expression '{id}' needs an attribute and an operation",
     "unknown-operation": "expression '{id}': unknown operation '{operation}'",
-    # ---- dates
     "date": "date_expression '{id}': {problem}",
     "date-operation": "unknown operation '{operation}'",
     "no-spec": "operation date_spec without a date_spec element",

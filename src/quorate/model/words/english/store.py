@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    # ---- why nothing can be changed, or answered, now
     "not-off": "the store waits until {node} is surely off. Reads and leases work. See `crm_mon -1`",
     "no-right": "{node} is off, but this side of the cluster may not take over yet. See `quorate status`",
     "not-off-because": "the store waits until {node} is surely off. Reads and leases work. {because}",
@@ -42,7 +41,6 @@ SENTENCES: Mapping[str, str] = {
     "too-many": "too many changes at once; try again in a moment",
     "many-programs": "too many programs of this node use the store at once; try again in a moment",
     "may-count": "{why}. It may be done all the same: ask again",
-    # ---- refusals
     "no-lease": "there is no such lease",
     "full": "the store is full",
     "too-large": "this is too large for the store",
@@ -68,7 +66,7 @@ SENTENCES: Mapping[str, str] = {
     "no-such-field": "this store has no {field} in this request: it has the part of etcd's interface that Patroni uses",
     "no-such-compare": "this store compares VALUE, CREATE and MOD, and only with EQUAL",
     "no-such-step": "a transaction of this store has put, deleterange and one more transaction, which has no other in it",
-    "no-listen": "this node has no store for Patroni. Write `listen = \"127.0.0.1:{port}\"` into the table [store] of its quorate.toml",
+    "no-listen": 'this node has no store for Patroni. Write `listen = "127.0.0.1:{port}"` into the table [store] of its quorate.toml',
     "other-etcd": "port {port} of this node belongs to an etcd {version}, and not to the store: choose another port for `listen`",
     "other-program": "port {port} of this node belongs to another program: end it, or choose another port for `listen`",
     "no-answer": "the store does not answer Patroni on port {port}: {error}. See the log of this node",
@@ -76,7 +74,6 @@ SENTENCES: Mapping[str, str] = {
     "primary-is-demoted": "the primary that {node} has by the store ends (for Patroni: move it with patronictl switchover, or keep it with "
     "patronictl pause)",
     "not-now": "the store of this node does not answer; see `quorate store status`",
-    # ---- the log
     "alone": "The store goes on with this node alone: {node} is off or has left",
     "shunned": "{node} counts as off and wants to join the store: it must be rebooted first",
     "closed": "The store is closed: {why}",
@@ -89,7 +86,6 @@ SENTENCES: Mapping[str, str] = {
     "fork": "The values that this node had in the store do not count any more, those of {node} do. They are in {path}: look whether "
     "something is missing, then delete the file",
     "fork-lost": "The values that this node had in the store do not count any more, and cannot be kept in {path}: {cause}",
-    # ---- the doctor
     "stops-with-a-node": "No fence device switches a node off or resets it. So the store accepts no changes while one of its nodes is lost",
     "add-power-device": "Add a fence device that cuts the power, such as fence_ipmilan, and leave stonith-enabled on",
     "closed-by-a-cut": "Without wait_for_all, one cut of the cables can close the store: the fenced node boots, and may fence the one that "
@@ -101,7 +97,6 @@ SENTENCES: Mapping[str, str] = {
     "see-log": "See the log of the node",
     "values-aside": "Values that this node had in the store do not count any more; they are in {path}",
     "look-and-delete": "Look whether something is missing, then delete {path}",
-    # ---- quorate.toml
     "no-prefix": "the keys of {user} cannot begin with {value}",
     "write-prefix": 'write how they begin, with a slash at both ends, such as {{postgres = "/service/"}}',
     "not-loopback": "{value} can be reached from other machines, and there nobody knows which user asks",

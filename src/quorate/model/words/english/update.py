@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    # ---- how it stands ----
     "runs": "An update runs: {doing} ({done} of {count} {count:node is|nodes are} done)",
     "surveying": "the nodes look for new packages",
     "planned": "{by} reads the plan",
@@ -30,7 +29,6 @@ SENTENCES: Mapping[str, str] = {
     "is-done": "The update of {count} {count:node|nodes} is done",
     "is-abandoned": "The update was abandoned after {done} of {count} {count:node|nodes}",
     "is-rebooting": "{node} reboots, as its system has asked. Other reboots wait until it is back",
-    # ---- why it stops ----
     "fenced": "{node} is being fenced",
     "missing": "{node} is not in the cluster",
     "booted": "{node} has booted unexpectedly",
@@ -50,7 +48,6 @@ SENTENCES: Mapping[str, str] = {
     "late": "{node} is not back after {seconds} s, and its packages may be half installed",
     "interrupted": "the installation on {node} was interrupted, and its packages may be half installed",
     "down": "{services:several} {services:does|do} not run any more",
-    # ---- why it is refused ----
     "no-run": "There is no such update; `quorate update status` shows the last one",
     "not-stopped": "The update has not stopped; `quorate update status` shows what it does",
     "only-planned": "This update was never begun; type `quorate update abandon`, and begin again",

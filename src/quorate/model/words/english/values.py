@@ -18,7 +18,6 @@ SENTENCES: Mapping[str, str] = {
     "of-resource": "resource {owner}: {problem}",
     "counts-as": "resource {owner}: {problem}; it counts as {instead}",
     "half-read": "{name}={value!r} counts as {counts}: what stands behind the first digits is not read",
-    # ---- dates and times
     "no-date": "'{text}' is not a date; write {instead}",
     "month-or-day": "{text} is {first} here, and for Pacemaker a day in the beginning of the year; write the whole date",
     "beyond-calendar": "a date beyond the year 9999",
@@ -27,7 +26,6 @@ SENTENCES: Mapping[str, str] = {
     "no-time": "'{text}' is not a time",
     "no-zone": "'{text}' is not a time zone",
     "no-duration": "'{text}' is not a duration",
-    # ---- cluster options that are not known or do nothing
     "unknown": "cluster option {name!r} is not known",
     "perhaps": "cluster option {name!r} is not known; did you mean {near!r}?",
     "misspelt": "{name!r} is not known; did you mean {near!r}?",

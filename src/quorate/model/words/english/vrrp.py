@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    # ---- one file
     "file-of": "{file} of {node}",
     "correct-it": "correct it",
     "no-utf8": "this is UTF-16, which keepalived cannot read: save the file as UTF-8",
@@ -33,7 +32,6 @@ SENTENCES: Mapping[str, str] = {
     "add-instance": "name the right file, or add the instance",
     "router-id-twice": "on {node} the instances {one} and {other} share virtual_router_id {id} on {interface}",
     "own-router-id": "give each instance of a network its own",
-    # ---- two files
     "router-id-clash": (
         "{one} on {one_node} and {other} on {other_node} have the same virtual_router_id {id} on {interface}, but different addresses"
     ),

@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 SENTENCES: Mapping[str, str] = {
-    # ---- nodes and fencing
     "cannot-fence": "Node {node} is unclean but cannot be fenced",
     "no-integrity": "Resource functionality and data integrity cannot be guaranteed (configure, enable, and test fencing to correct this)",
     "no-quorum-fencing": "Cannot fence unclean nodes until quorum is attained (or no-quorum-policy is set to ignore)",
@@ -27,7 +26,6 @@ SENTENCES: Mapping[str, str] = {
     "discovery-cluster": "resource-discovery-enabled is for remote and guest nodes; it is ignored on cluster node {node}",
     "discovery-remote": "resource-discovery-enabled is ignored on remote node {node}, since fencing is disabled",
     "shutdown-blocked": "cannot shut down {node} because {resource} cannot be stopped",
-    # ---- options, rules and values
     "no-configuration": "the CIB has no <configuration>",
     "option": "cluster option {problem}",
     "option-default": "cluster option {problem}; using {default}",
@@ -37,7 +35,6 @@ SENTENCES: Mapping[str, str] = {
     "amount": "utilization {name} of {owner}: '{value}' is not a whole number; it counts as 0",
     "expression": "expression '{name}': '{value}' is no {type}; it is compared as text",
     "span": "{name} of {owner}: '{value}' is not a duration (such as 10min); it counts as 0",
-    # ---- operations
     "operation-time": "operation {operation} of {owner}: {name} '{value}' is not a duration (such as 30s); {effect}",
     "interval-counts": "it counts as 0, so the operation is not repeated",
     "timeout-counts": "the default of 20s counts",
@@ -50,7 +47,6 @@ SENTENCES: Mapping[str, str] = {
     "on-fail-stop": "on-fail={value} makes no sense for the stop of {resource}",
     "on-fail-demote": "on-fail=demote is for promote and recurring monitors of promoted ones ({resource}, {operation})",
     "unplaced-action": "{action} has no node",
-    # ---- resources
     "without-id": "a <{element}> without an id",
     "resource-twice": "there is more than one resource '{resource}'; the later one is ignored",
     "no-template": "'{resource}' uses template '{template}', which does not exist",
@@ -69,7 +65,6 @@ SENTENCES: Mapping[str, str] = {
     "bundle-container": "bundle {bundle} needs a container with an image",
     "bundle-network": "bundle {bundle}: the primitive inside needs ip-range-start or control-port",
     "bundle-address": "bundle {bundle}: '{address}' is not an address",
-    # ---- constraints
     "reference": "constraint '{name}' names resource '{resource}', which does not exist",
     "constraint-resource": "{kind} constraint '{name}' names resource '{resource}', which does not exist",
     "constraint-node": "location constraint '{name}' names node '{node}', which does not exist",

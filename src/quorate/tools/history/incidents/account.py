@@ -22,12 +22,13 @@ from ...monitor.words import RC_TEXT
 from .entries import RUNS, RUNS_NOT, RUNS_PROMOTED, EntryKind, Fact, is_order, plain
 from .serving import Gap, Interruption, Serving, in_order
 
-# ---- the first cause -------------------------------------------------------------------------------------------------
-
-
 SAME_NS = 3 * SECOND  # one command may change several things
-TROUBLES = frozenset({EntryKind.FAILED, EntryKind.LOST, EntryKind.FENCING, EntryKind.LAPSED, EntryKind.TWICE, EntryKind.UNRECORDED})
-SETTLED = frozenset({EntryKind.FENCED, EntryKind.CONFIRMED, EntryKind.LAPSED, EntryKind.BACK})  # what ends the loss of a node
+TROUBLES = frozenset(
+    {EntryKind.FAILED, EntryKind.LOST, EntryKind.FENCING, EntryKind.LAPSED, EntryKind.TWICE, EntryKind.UNRECORDED}
+)
+SETTLED = frozenset(
+    {EntryKind.FENCED, EntryKind.CONFIRMED, EntryKind.LAPSED, EntryKind.BACK}
+)  # what ends the loss of a node
 _OF_A_LOSS = frozenset({EntryKind.LOST, EntryKind.LAPSED, EntryKind.FENCING})
 _LEAVES = frozenset({"stop", "demote", "migrate_to"})
 
@@ -97,7 +98,9 @@ def is_trouble(fact: Fact) -> bool:
 
 def _noticed(facts: Sequence[Fact], node: str) -> int | None:
     """Where the loss of the node began, if it was lost."""
-    of_node = [at for at, fact in enumerate(facts) if fact.node == node and fact.kind in (EntryKind.LOST, EntryKind.UNHEARD)]
+    of_node = [
+        at for at, fact in enumerate(facts) if fact.node == node and fact.kind in (EntryKind.LOST, EntryKind.UNHEARD)
+    ]
     return of_node[0] if any(facts[at].kind is EntryKind.LOST for at in of_node) else None
 
 
@@ -122,10 +125,11 @@ def _leaves(fact: Fact) -> bool:
 
 
 def _is_same(one: Fact, other: Fact) -> bool:
-    return one.kind is other.kind and (one.by, one.why, one.node) == (other.by, other.why, other.node) and other.at - one.at < SAME_NS
-
-
-# ---- incidents -------------------------------------------------------------------------------------------------------
+    return (
+        one.kind is other.kind
+        and (one.by, one.why, one.node) == (other.by, other.why, other.node)
+        and other.at - one.at < SAME_NS
+    )
 
 
 QUIET_NS = 15 * SECOND  # after so long without anything new the next thing has a cause of its own
@@ -142,7 +146,9 @@ _ORIGINS = frozenset(
         EntryKind.UNHEARD,
     }
 )
-_QUIET = frozenset({EntryKind.ATTRIBUTE, EntryKind.CONFIGURED, EntryKind.SEEN, EntryKind.UNHEARD})  # no news: they may come at any time
+_QUIET = frozenset(
+    {EntryKind.ATTRIBUTE, EntryKind.CONFIGURED, EntryKind.SEEN, EntryKind.UNHEARD}
+)  # no news: they may come at any time
 _COMES = frozenset({"start", "promote", "migrate_from"})
 _SILENCE = frozenset({EntryKind.LOST, EntryKind.UNRECORDED})  # that has begun before it is told
 _FENCING = "fencing"
@@ -208,10 +214,10 @@ def chosen(found: Sequence[Incident], at: int | None) -> Incident | None:
         return None
     if at is None:
         return next((one for one in reversed(found) if one.goes_on), found[-1])
-    return min(found, key=lambda one: 0 if one.begins <= at <= one.last_at else min(abs(one.begins - at), abs(one.last_at - at)))
-
-
-# ---- what belongs together -------------------------------------------------------------------------------------------
+    return min(
+        found,
+        key=lambda one: 0 if one.begins <= at <= one.last_at else min(abs(one.begins - at), abs(one.last_at - at)),
+    )
 
 
 class _Story:
@@ -247,7 +253,9 @@ class _Story:
                 (self.off.discard if fact.kind is EntryKind.BACK else self.off.add)(fact.node)
         is_gone = fact.kind is EntryKind.LOST and not fact.is_alive
         if is_gone or fact.kind in (EntryKind.FENCED, EntryKind.CONFIRMED):  # nothing answers from there
-            self.works = {key: at for key, at in self.works.items() if key[1] != fact.node or (is_gone and key[2] == _FENCING)}
+            self.works = {
+                key: at for key, at in self.works.items() if key[1] != fact.node or (is_gone and key[2] == _FENCING)
+            }
         if fact.is_device and fact.kind is EntryKind.FAILED:
             self.broken.add(fact.resource)
         elif fact.is_device and fact.kind is EntryKind.DONE:
@@ -268,7 +276,9 @@ class _Story:
         if name:
             is_open = name in self.broken or any(gap.is_open and gap.told.resource == name for gap in self.gaps)
             return is_open or any(name == key[0] for key in self.works)
-        return bool(fact.node) and (fact.node in self.lost or any(fact.node == key[1] for key in self.works if key[2] == _FENCING))
+        return bool(fact.node) and (
+            fact.node in self.lost or any(fact.node == key[1] for key in self.works if key[2] == _FENCING)
+        )
 
     def is_settled(self, now: int) -> bool:
         """What somebody wanted has been done, and nothing has gone wrong."""
@@ -343,9 +353,6 @@ def _is_origin(fact: Fact) -> bool:
     return fact.kind in _ORIGINS or (fact.kind is EntryKind.FAILED and bool(fact.interval))
 
 
-# ---- an incident of a story ------------------------------------------------------------------------------------------
-
-
 def _told(story: _Story, now: int) -> Incident | None:
     """The incident that a story tells. None if nothing went wrong, and nothing has moved."""
     facts = story.facts
@@ -360,9 +367,14 @@ def _told(story: _Story, now: int) -> Incident | None:
     works = story.is_at_work(now)
     is_over = not (works or story.lost or story.broken or any(gap.until is None for gap in interruptions))
     return Incident(
-        cause=cause, facts=tuple(facts), begins=begins, ends=_ends(facts, interruptions) if is_over else None, interruptions=interruptions,
-        owed=tuple(sorted(story.lost)), works=works,
-    )  # fmt: skip
+        cause=cause,
+        facts=tuple(facts),
+        begins=begins,
+        ends=_ends(facts, interruptions) if is_over else None,
+        interruptions=interruptions,
+        owed=tuple(sorted(story.lost)),
+        works=works,
+    )
 
 
 def _has_moved(facts: Sequence[Fact]) -> bool:

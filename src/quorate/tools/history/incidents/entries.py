@@ -25,7 +25,6 @@ from quorate.model.state.fencings import LAPSE
 from quorate.model.words import readable
 from quorate.tools.monitor.words import RC_TEXT, result
 
-# ---- what is to run --------------------------------------------------------------------------------------------------
 # What a configuration wants to run, and what runs: as much of both as an account of incidents needs.
 
 
@@ -69,22 +68,41 @@ def configured(ws: WorkingSet, *, with_places: bool = True) -> Configured:
             ignored |= {(name, op.name or "") for op in each.configured if op.xml.get("on-fail") == "ignore"}
             runs |= {Placement(each.history_id, node.name, each.role is Role.PROMOTED) for node in each.running_on}
     return Configured(
-        wanted=frozenset(wanted), lonely=frozenset(lonely), promotable=frozenset(promotable), ignored=frozenset(ignored),
+        wanted=frozenset(wanted),
+        lonely=frozenset(lonely),
+        promotable=frozenset(promotable),
+        ignored=frozenset(ignored),
         runs=frozenset(runs) if with_places else None,
-    )  # fmt: skip
+    )
 
 
-# ---- facts -----------------------------------------------------------------------------------------------------------
-
-
-CHANGES = frozenset({"start", "stop", "promote", "demote", "migrate_to", "migrate_from"})  # where a resource is, or its role
+CHANGES = frozenset(
+    {"start", "stop", "promote", "demote", "migrate_to", "migrate_from"}
+)  # where a resource is, or its role
 RUNS, RUNS_NOT, RUNS_PROMOTED = 0, 7, 8  # what a monitor answers
 
-_OF_THE_CLUSTER = ("fail-count-", "last-failure-", "master-", "#", "probe_complete", "shutdown")  # attributes that follow from the rest
+_OF_THE_CLUSTER = (
+    "fail-count-",
+    "last-failure-",
+    "master-",
+    "#",
+    "probe_complete",
+    "shutdown",
+)  # attributes that follow from the rest
 _OF_PEOPLE = frozenset({"standby", "maintenance", "terminate"})  # attributes that mean an order
-_ATTRIBUTES = frozenset({
-    "cib", "configuration", "nodes", "node", "instance_attributes", "utilization", "crm_config", "cluster_property_set", "nvpair",
-})  # fmt: skip
+_ATTRIBUTES = frozenset(
+    {
+        "cib",
+        "configuration",
+        "nodes",
+        "node",
+        "instance_attributes",
+        "utilization",
+        "crm_config",
+        "cluster_property_set",
+        "nvpair",
+    }
+)
 
 
 class EntryKind(enum.Enum):
@@ -133,7 +151,9 @@ class Fact(msgspec.Struct, frozen=True, kw_only=True):
     change: entries.Change | entries.AttributeUpdate | None = None
     interval: int = 0  # ns, of a monitor that repeats
     well_at: int = 0
-    is_alive: bool = False  # of a lost node only the cluster's processes have ended: its services run on, and it is not settled
+    is_alive: bool = (
+        False  # of a lost node only the cluster's processes have ended: its services run on, and it is not settled
+    )
     is_booted: bool = False  # a node that is back has started anew: nothing runs there
     nodes: tuple[str, ...] = ()  # where a service was found that may run once only
     configured: Configured | None = None
@@ -154,7 +174,9 @@ class Fact(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def is_promise_expired(self) -> bool:
         """Whether a lost node counts as stopped because its promise to self-fence has expired, with fencing enabled or without."""
-        return (self.kind is EntryKind.LAPSED and self.why == "lapse") or (self.kind is EntryKind.FENCED and self.by == LAPSE)
+        return (self.kind is EntryKind.LAPSED and self.why == "lapse") or (
+            self.kind is EntryKind.FENCED and self.by == LAPSE
+        )
 
 
 def facts_of(at: int, message: entries.Message, names: Mapping[str, str] | None = None) -> Iterator[Fact]:
@@ -166,44 +188,89 @@ def facts_of(at: int, message: entries.Message, names: Mapping[str, str] | None 
         case entries.ActionResult():
             yield from _of_result(at, message)
         case entries.FenceRequest(action="off" | "reboot"):
-            yield Fact(at=at, kind=EntryKind.FENCING, node=message.target, by=message.executor, operation=message.action, why=message.cause,
-                       told=message.why, key=message.id, delay=message.delay_ms * MILLISECOND)  # fmt: skip
+            yield Fact(
+                at=at,
+                kind=EntryKind.FENCING,
+                node=message.target,
+                by=message.executor,
+                operation=message.action,
+                why=message.cause,
+                told=message.why,
+                key=message.id,
+                delay=message.delay_ms * MILLISECOND,
+            )
         case entries.FenceResult(action="off" | "reboot"):
-            kind = EntryKind.CONFIRMED if message.by_hand else EntryKind.FENCED if message.confirmed else EntryKind.NOT_FENCED
-            yield Fact(at=at, kind=kind, node=message.target, by=message.device, operation=message.action, why=message.reason,
-                       told=message.why, key=message.id)  # fmt: skip
+            kind = (
+                EntryKind.CONFIRMED
+                if message.by_hand
+                else EntryKind.FENCED
+                if message.confirmed
+                else EntryKind.NOT_FENCED
+            )
+            yield Fact(
+                at=at,
+                kind=kind,
+                node=message.target,
+                by=message.device,
+                operation=message.action,
+                why=message.reason,
+                told=message.why,
+                key=message.id,
+            )
         case entries.ManagerLapsed():
-            yield Fact(at=at, kind=EntryKind.LAPSED, node=message.node, why="its manager did not come back in time", is_alive=True)
+            yield Fact(
+                at=at,
+                kind=EntryKind.LAPSED,
+                node=message.node,
+                why="its manager did not come back in time",
+                is_alive=True,
+            )
         case entries.PeerLapsed():
             yield Fact(at=at, kind=EntryKind.LAPSED, node=message.node, why=message.cause)
         case entries.TakeoverWord():
             yield Fact(at=at, kind=EntryKind.WORD, node=message.node, by=message.user, why=message.word)
         case entries.ShutdownAsked():
-            yield Fact(at=at, kind=EntryKind.LEAVES, node=message.node, by=message.user or "", signal=message.signal or None)
+            yield Fact(
+                at=at, kind=EntryKind.LEAVES, node=message.node, by=message.user or "", signal=message.signal or None
+            )
         case entries.Change() if not message.is_of_status and (message.command or message.user):
             yield from _of_change(at, message, names or {})
         case entries.AttributeUpdate() if not message.name.startswith(_OF_THE_CLUSTER):
-            yield Fact(at=at, kind=EntryKind.ATTRIBUTE, node=message.node, why=_told(message.name, message.value), by=message.user,
-                       operation=message.name, change=message)  # fmt: skip
+            yield Fact(
+                at=at,
+                kind=EntryKind.ATTRIBUTE,
+                node=message.node,
+                why=_told(message.name, message.value),
+                by=message.user,
+                operation=message.name,
+                change=message,
+            )
         case _:
             return
 
 
 def is_order(fact: Fact) -> bool:
     """Whether a person has told the cluster to do something. Agents write attributes too, and nobody knows whose they are."""
-    return fact.kind in (EntryKind.COMMAND, EntryKind.LEAVES) or (fact.kind is EntryKind.ATTRIBUTE and fact.operation in _OF_PEOPLE)
+    return fact.kind in (EntryKind.COMMAND, EntryKind.LEAVES) or (
+        fact.kind is EntryKind.ATTRIBUTE and fact.operation in _OF_PEOPLE
+    )
 
 
 def _told(name: str, value: str | None) -> str:
     return f"{name} is {'gone' if value is None else mask_urls(value)}"
 
 
-# ---- actions ------------------------------------------------------------------------------------------------------------
-
-
 def _of_action(at: int, message: entries.ActionRequest | entries.ActionResult, kind: EntryKind) -> Fact:
-    return Fact(at=at, kind=kind, node=message.node, resource=message.resource, operation=message.operation, key=message.key,
-                is_device=message.agent_class == "stonith", interval=message.interval_ms * MILLISECOND)  # fmt: skip
+    return Fact(
+        at=at,
+        kind=kind,
+        node=message.node,
+        resource=message.resource,
+        operation=message.operation,
+        key=message.key,
+        is_device=message.agent_class == "stonith",
+        interval=message.interval_ms * MILLISECOND,
+    )
 
 
 def _of_result(at: int, message: entries.ActionResult) -> Iterator[Fact]:
@@ -219,10 +286,16 @@ def _of_result(at: int, message: entries.ActionResult) -> Iterator[Fact]:
         onset = _of_event(at, message)
         last_run = began - message.interval_ms * MILLISECOND if message.interval_ms else 0
         yield msgspec.structs.replace(
-            _of_action(at, message, EntryKind.FAILED), took=took, rc=rc, is_cut_off=message.status == TIMEOUT, said=message.output,
+            _of_action(at, message, EntryKind.FAILED),
+            took=took,
+            rc=rc,
+            is_cut_off=message.status == TIMEOUT,
+            said=message.output,
             why=message.reason or f"{RC_TEXT.get(message.rc, 'an unknown code')} (exit code {message.rc})",
-            told=_why(message), onset=onset, well_at=last_run if onset is None else onset.at,
-        )  # fmt: skip
+            told=_why(message),
+            onset=onset,
+            well_at=last_run if onset is None else onset.at,
+        )
     elif message.operation in CHANGES:
         yield msgspec.structs.replace(_of_action(at, message, EntryKind.DONE), took=took)
 
@@ -231,14 +304,19 @@ def _of_event(at: int, message: entries.ActionResult) -> Fact | None:
     event = message.event
     if event is msgspec.UNSET:
         return None
-    return Fact(at=at - event.age_ms * MILLISECOND, kind=EntryKind.REPORTED, node=message.node, resource=message.resource, event=event)
+    return Fact(
+        at=at - event.age_ms * MILLISECOND,
+        kind=EntryKind.REPORTED,
+        node=message.node,
+        resource=message.resource,
+        event=event,
+    )
 
 
 def _why(message: entries.ActionResult) -> Said:
-    return readable(message.said, message.reason) or say("reasons.said-code", why=result(message.rc, 0), code=message.rc)
-
-
-# ---- changes of the configuration ---------------------------------------------------------------------------------------
+    return readable(message.said, message.reason) or say(
+        "reasons.said-code", why=result(message.rc, 0), code=message.rc
+    )
 
 
 def _of_change(at: int, message: entries.Change, names: Mapping[str, str]) -> Iterator[Fact]:
@@ -252,7 +330,14 @@ def _of_change(at: int, message: entries.Change, names: Mapping[str, str]) -> It
         return
     for number, (node, name, value) in enumerate(noted):
         change = None if number else message
-        yield Fact(at=at, kind=EntryKind.ATTRIBUTE, node=names.get(node, node), operation=name, why=_told(name, value), change=change)
+        yield Fact(
+            at=at,
+            kind=EntryKind.ATTRIBUTE,
+            node=names.get(node, node),
+            operation=name,
+            why=_told(name, value),
+            change=change,
+        )
 
 
 def may_be_of_an_agent(change: entries.Change) -> bool:
@@ -268,7 +353,9 @@ def _noted(xml: bytes | None) -> list[tuple[str, str, str | None]] | None:
         return None
     if root is None or any(each.tag not in _ATTRIBUTES for each in root.iter()):
         return None
-    found = [(_node_of(pair), pair.get("name") or pair.get("id") or "", pair.get("value")) for pair in root.iter("nvpair")]
+    found = [
+        (_node_of(pair), pair.get("name") or pair.get("id") or "", pair.get("value")) for pair in root.iter("nvpair")
+    ]
     return None if not found or any(_is_order(name) for _, name, _ in found) else found
 
 

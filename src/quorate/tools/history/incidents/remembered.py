@@ -27,7 +27,15 @@ from .entries import CHANGES, EntryKind, Fact, Placement, configured, facts_of
 TAKEOVER_NS = 120 * SECOND  # what is started elsewhere so soon after the loss of a node belongs to the takeover
 _LEAVES = frozenset({"stop", "demote", "monitor"})
 # of what has the same time
-_ORDER = (EntryKind.LOST, EntryKind.FENCING, EntryKind.BACK, EntryKind.TWICE, EntryKind.FAILED, EntryKind.BEGUN, EntryKind.DONE)
+_ORDER = (
+    EntryKind.LOST,
+    EntryKind.FENCING,
+    EntryKind.BACK,
+    EntryKind.TWICE,
+    EntryKind.FAILED,
+    EntryKind.BEGUN,
+    EntryKind.DONE,
+)
 
 
 def facts(reply: StatusReply, ws: WorkingSet) -> list[Fact]:
@@ -52,9 +60,6 @@ def _order(fact: Fact, lost: set[int]) -> tuple[int, bool, int, int]:
     return second, is_later, fact.at, _ORDER.index(fact.kind) if fact.kind in _ORDER else len(_ORDER)
 
 
-# ---- actions ------------------------------------------------------------------------------------------------------------
-
-
 def _of_actions(cib: etree._Element) -> Iterator[Fact]:
     """What is under way has no time yet, and the time 0 here. On a node that is away nothing is."""
     for state in cib.iterfind("status/node_state"):
@@ -70,8 +75,15 @@ def _of_actions(cib: etree._Element) -> Iterator[Fact]:
 
 
 def _of_action(began: int, result: entries.ActionResult) -> Iterator[Fact]:
-    first = Fact(at=began, kind=EntryKind.BEGUN, node=result.node, resource=result.resource, operation=result.operation, key=result.key,
-                 is_device=result.agent_class == "stonith")  # fmt: skip
+    first = Fact(
+        at=began,
+        kind=EntryKind.BEGUN,
+        node=result.node,
+        resource=result.resource,
+        operation=result.operation,
+        key=result.key,
+        is_device=result.agent_class == "stonith",
+    )
     if result.operation in CHANGES and not result.interval_ms:
         yield first
     if result.status != PENDING:
@@ -80,12 +92,22 @@ def _of_action(began: int, result: entries.ActionResult) -> Iterator[Fact]:
 
 def _result(record: etree._Element, resource: etree._Element, node: str) -> entries.ActionResult:
     return entries.ActionResult(
-        key=record.get("transition-key") or "", node=node, executor=node, resource=resource.get("id") or "",
-        agent_class=resource.get("class") or "", provider=resource.get("provider"), agent=resource.get("type") or "",
-        operation=record.get("operation") or "", interval_ms=_number(record, "interval"), rc=_number(record, "rc-code"),
-        status=_number(record, "op-status"), call_id=_number(record, "call-id"), reason=record.get("exit-reason") or "",
-        execution_ms=_number(record, "exec-time"), said=entries.coded(exit_reason(record)),
-    )  # fmt: skip
+        key=record.get("transition-key") or "",
+        node=node,
+        executor=node,
+        resource=resource.get("id") or "",
+        agent_class=resource.get("class") or "",
+        provider=resource.get("provider"),
+        agent=resource.get("type") or "",
+        operation=record.get("operation") or "",
+        interval_ms=_number(record, "interval"),
+        rc=_number(record, "rc-code"),
+        status=_number(record, "op-status"),
+        call_id=_number(record, "call-id"),
+        reason=record.get("exit-reason") or "",
+        execution_ms=_number(record, "exec-time"),
+        said=entries.coded(exit_reason(record)),
+    )
 
 
 def _number(record: etree._Element, name: str) -> int:
@@ -98,26 +120,48 @@ def _number(record: etree._Element, name: str) -> int:
 def _of_copies(cib: etree._Element) -> Iterator[Fact]:
     for found in copies(cib):
         at = found.at * SECOND
-        yield Fact(at=at, kind=EntryKind.TWICE, node=found.holders[0], resource=found.resource, operation="monitor", nodes=found.nodes)
-
-
-# ---- nodes --------------------------------------------------------------------------------------------------------------
+        yield Fact(
+            at=at,
+            kind=EntryKind.TWICE,
+            node=found.holders[0],
+            resource=found.resource,
+            operation="monitor",
+            nodes=found.nodes,
+        )
 
 
 def _of_fences(fences: Iterable[FenceRecord]) -> Iterator[Fact]:
     for fence in fences:
         request = entries.FenceRequest(
-            id=fence.id, target=fence.target, boot_id=fence.boot_id, action=fence.action, origin=fence.origin, client=fence.client,
-            executor=fence.executor, devices=(), timeout_ms=0, delay_ms=0, cause=fence.cause, at=fence.began_at,
+            id=fence.id,
+            target=fence.target,
+            boot_id=fence.boot_id,
+            action=fence.action,
+            origin=fence.origin,
+            client=fence.client,
+            executor=fence.executor,
+            devices=(),
+            timeout_ms=0,
+            delay_ms=0,
+            cause=fence.cause,
+            at=fence.began_at,
             said=entries.coded(fence.why),
-        )  # fmt: skip
+        )
         yield from facts_of(fence.began_at * SECOND, request)
         if fence.ended_at:
             result = entries.FenceResult(
-                id=fence.id, target=fence.target, boot_id=fence.boot_id, action=fence.action, executor=fence.executor, device=fence.device,
-                confirmed=fence.state == "success", by_hand=fence.device == MANUAL, reason=fence.reason, at=fence.ended_at,
+                id=fence.id,
+                target=fence.target,
+                boot_id=fence.boot_id,
+                action=fence.action,
+                executor=fence.executor,
+                device=fence.device,
+                confirmed=fence.state == "success",
+                by_hand=fence.device == MANUAL,
+                reason=fence.reason,
+                at=fence.ended_at,
                 said=entries.coded(fence.outcome),
-            )  # fmt: skip
+            )
             yield from facts_of(fence.ended_at * SECOND, result)
 
 
@@ -160,10 +204,13 @@ def _of_loss(loss: Loss, *, is_booted: bool) -> Iterator[Fact]:
     if loss.lapsed_at:
         yield from facts_of(loss.lapsed_at * SECOND, entries.PeerLapsed(node=loss.node, boot_id=loss.boot_id, cause=""))
     if loss.back_at:
-        yield Fact(at=loss.back_at * SECOND, kind=EntryKind.BACK, node=loss.node, is_booted=is_booted, well_at=loss.lost_at * SECOND)
-
-
-# ---- what ran before ----------------------------------------------------------------------------------------------------
+        yield Fact(
+            at=loss.back_at * SECOND,
+            kind=EntryKind.BACK,
+            node=loss.node,
+            is_booted=is_booted,
+            well_at=loss.lost_at * SECOND,
+        )
 
 
 def _before(found: list[Fact], lonely: frozenset[str]) -> Iterator[Placement]:
@@ -173,11 +220,24 @@ def _before(found: list[Fact], lonely: frozenset[str]) -> Iterator[Placement]:
     for fact in found:
         if fact.resource and not fact.is_device:
             first.setdefault((fact.resource, fact.node), fact)
-    held = {place for place, fact in first.items() if fact.operation in _LEAVES and fact.kind in (EntryKind.BEGUN, EntryKind.FAILED)}
+    held = {
+        place
+        for place, fact in first.items()
+        if fact.operation in _LEAVES and fact.kind in (EntryKind.BEGUN, EntryKind.FAILED)
+    }
     yield from (Placement(resource, node) for resource, node in held)
     gone = [fact for fact in found if fact.kind in (EntryKind.LOST, EntryKind.FENCED)]
-    starts = [fact for fact in found if fact.kind is EntryKind.DONE and fact.operation == "start" and fact.resource in lonely]
+    starts = [
+        fact for fact in found if fact.kind is EntryKind.DONE and fact.operation == "start" and fact.resource in lonely
+    ]
     for start in starts:
-        off = next((fact for fact in reversed(gone) if fact.node != start.node and 0 <= start.at - fact.at <= TAKEOVER_NS), None)
-        if off is not None and not any(resource == start.resource for resource, _ in held) and (start.resource, off.node) not in first:
+        off = next(
+            (fact for fact in reversed(gone) if fact.node != start.node and 0 <= start.at - fact.at <= TAKEOVER_NS),
+            None,
+        )
+        if (
+            off is not None
+            and not any(resource == start.resource for resource, _ in held)
+            and (start.resource, off.node) not in first
+        ):
             yield Placement(start.resource, off.node)

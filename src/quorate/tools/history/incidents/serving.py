@@ -130,8 +130,6 @@ class Serving:
                 pass
         return self._opened
 
-    # ---- the cluster ------------------------------------------------------------------------------------------------
-
     def _configure(self, configured: Configured, at: int) -> None:
         self._configured = configured
         for service, gap in list(self._gaps.items()):
@@ -158,13 +156,16 @@ class Serving:
             self._runs.setdefault(service, {})[place] = since
 
     def _on(self, node: str) -> list[tuple[Service, Placement, int]]:
-        return [(service, place, since) for service, places in self._runs.items() for place, since in places.items() if place.node == node]
+        return [
+            (service, place, since)
+            for service, places in self._runs.items()
+            for place, since in places.items()
+            if place.node == node
+        ]
 
     def _leave(self, ended: Iterable[tuple[Service, Placement, int]], last: int, noticed: int) -> None:
         for service, place, _ in ended:
             self._ends(service, place, last, noticed)
-
-    # ---- resources --------------------------------------------------------------------------------------------------
 
     def _seen(self, fact: Fact) -> None:
         services = _services(fact.resource, is_promoted=fact.rc == RUNS_PROMOTED)
@@ -182,7 +183,7 @@ class Serving:
                 self._gone(fact, last=fact.at)
             case EntryKind.BEGUN, "demote":
                 self._ends((name, True), place, fact.at, fact.at, fact.key)
-            case (EntryKind.DONE | EntryKind.FAILED), ("stop" | "demote"):
+            case ((EntryKind.DONE | EntryKind.FAILED), ("stop" | "demote")):
                 for service in _services(fact.resource, is_promoted=True):
                     self._correct(service, fact)
             case EntryKind.DONE, "start":
@@ -215,8 +216,6 @@ class Serving:
     def _gone(self, fact: Fact, last: int) -> None:
         for service in _services(fact.resource, is_promoted=True):
             self._ends(service, Placement(fact.resource, fact.node), last, fact.at, fact.key)
-
-    # ---- services ---------------------------------------------------------------------------------------------------
 
     def _serves(self, service: Service, place: Placement, at: int) -> None:
         if place not in self._runs.setdefault(service, {}):

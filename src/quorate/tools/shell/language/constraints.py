@@ -75,8 +75,11 @@ def _sets(words: Words, tokens: list[str], attribute: str, allowed: Sequence[str
             opened, current = "", None
         elif (pair := pair_of(text)) is not None:
             if current is None or pair[0] not in _SET_ATTRIBUTES or _boolean(pair[1]) is None:
-                raise words.error("is not an attribute of a resource set", near=text,
-                                  remedy="sequential=true|false or require-all=true|false")  # fmt: skip
+                raise words.error(
+                    "is not an attribute of a resource set",
+                    near=text,
+                    remedy="sequential=true|false or require-all=true|false",
+                )
             current.attributes[pair[0]] = _boolean(pair[1]) or ""
         else:
             what = "an action" if attribute == "action" else "a role"
@@ -111,9 +114,6 @@ def _set_element(found: _Set, attribute: str) -> Element:
 
 def _is_simple(tokens: list[str], count: int) -> bool:
     return len(tokens) == count and not any(t in ("(", ")", "[", "]") or pair_of(t) for t in tokens)
-
-
-# ---- location -------------------------------------------------------------------------------------------------------
 
 
 def location(words: Words, context: Context) -> Element:
@@ -157,9 +157,6 @@ def _located(words: Words, element: Element) -> None:
         if any(letter.isspace() or letter in "{}()[]/" for letter in text):
             raise words.error("expected a resource", near=text)
         element.set("rsc", text)
-
-
-# ---- the others -----------------------------------------------------------------------------------------------------
 
 
 def colocation(words: Words, context: Context) -> Element:
@@ -245,9 +242,7 @@ def ticket(words: Words, context: Context) -> Element:
     return element
 
 
-def _trailing(
-    words: Words, tokens: list[str], element: Element, allowed: dict[str, Sequence[str] | None]
-) -> None:
+def _trailing(words: Words, tokens: list[str], element: Element, allowed: dict[str, Sequence[str] | None]) -> None:
     """Attributes of the constraint itself at the end of the line go from `tokens` to `element`."""
     while tokens and (pair := pair_of(tokens[-1])) is not None and pair[0] in allowed:
         values = allowed[pair[0]]

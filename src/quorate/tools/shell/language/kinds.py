@@ -112,7 +112,9 @@ def objects(configuration: Element) -> Iterator[Object]:
 
 def listed(found: Iterator[Object] | list[Object]) -> list[Object]:
     """The objects in the order of `show`: by kind, then id."""
-    return sorted(found, key=lambda each: (each.kind.rank, each.element.get("id", "") if each.keyword == "node" else each.id))
+    return sorted(
+        found, key=lambda each: (each.kind.rank, each.element.get("id", "") if each.keyword == "node" else each.id)
+    )
 
 
 def members(container: Element) -> list[Element]:
@@ -120,16 +122,27 @@ def members(container: Element) -> list[Element]:
     return [child for child in container if child.tag in RESOURCE_TAGS]
 
 
-# ---- ids -------------------------------------------------------------------------------------------------------------
 # Ids of the elements that nobody names: made of their parent's, unique in the document.
 # The names are crmsh's, so that a configuration looks the same whichever shell wrote it: `d-instance_attributes`, `d-instance_attributes-
 # fake`, `d-monitor-10s`, `loc-rule-expression`, and `-0`, `-1`, ... where one is taken.
 
 
-WITHOUT_ID = frozenset({
-    "operations", "docker", "podman", "rkt", "network", "storage", "select", "select_nodes", "select_fencing",
-    "select_resources", "select_attributes", "lifetime",
-})  # fmt: skip
+WITHOUT_ID = frozenset(
+    {
+        "operations",
+        "docker",
+        "podman",
+        "rkt",
+        "network",
+        "storage",
+        "select",
+        "select_nodes",
+        "select_fencing",
+        "select_resources",
+        "select_attributes",
+        "lifetime",
+    }
+)
 SECTIONS = frozenset(kind.section for kind in KINDS)
 REFERENCES = frozenset({"resource_ref", "obj_ref", "role", "role_ref"})
 _FORBIDDEN = lazy_pattern(r"[^\w.-]")

@@ -111,7 +111,9 @@ def _is_apostrophe(text: str) -> bool:
 def check_length(text: str) -> None:
     """LanguageError for what is no script. To call before anything else is done with a text."""
     if text.count("\n") > LINES_MAX:
-        raise LanguageError(f"there are more than {LINES_MAX} lines", remedy="name the right file, or give them in parts")
+        raise LanguageError(
+            f"there are more than {LINES_MAX} lines", remedy="name the right file, or give them in parts"
+        )
 
 
 def lines_of(text: str) -> Iterator[Line]:
@@ -155,7 +157,6 @@ def word(text: str) -> str:
     return quoted(text) if not text or any(c.isspace() or c in "\"'\\" for c in text) else text
 
 
-# ---- the words of one line -------------------------------------------------------------------------------------------
 # A cursor over the words of one line, with the checks that every parser needs.
 
 
@@ -221,7 +222,11 @@ class Words:
         """The index of the word that closes the brace that comes next. A word with blanks or quotes was quoted: its braces are text."""
         for place in range(self._place, len(self._words)):
             text = self._words[place][1:] if place == self._place else self._words[place]
-            if text.endswith("}") and text.count("}") > text.count("{") and not any(c.isspace() or c in "\"'" for c in text):
+            if (
+                text.endswith("}")
+                and text.count("}") > text.count("{")
+                and not any(c.isspace() or c in "\"'" for c in text)
+            ):
                 return place
         return None
 

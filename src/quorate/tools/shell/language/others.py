@@ -53,9 +53,6 @@ SHORTCUTS: dict[str, tuple[str | None, str | None, str | None]] = {
 }
 
 
-# ---- sets of options ------------------------------------------------------------------------------------------------
-
-
 def property_set(words: Words, context: Context) -> Element:
     return _options(words, context, "cluster_property_set", PROPERTY_SET)
 
@@ -68,7 +65,11 @@ def op_defaults(words: Words, context: Context) -> Element:
     return _options(words, context, "meta_attributes", OP_DEFAULTS_SET)
 
 
-_TYPES = {PROPERTY_SET: "crm_config", RSC_DEFAULTS_SET: "rsc_defaults", OP_DEFAULTS_SET: "op_defaults"}  # as crm_attribute calls them
+_TYPES = {
+    PROPERTY_SET: "crm_config",
+    RSC_DEFAULTS_SET: "rsc_defaults",
+    OP_DEFAULTS_SET: "op_defaults",
+}  # as crm_attribute calls them
 
 
 def _options(words: Words, context: Context, tag: str, default: str) -> Element:
@@ -98,9 +99,6 @@ def _options(words: Words, context: Context, tag: str, default: str) -> Element:
         element.append(nvpair(*found))
     words.done()
     return element
-
-
-# ---- nodes ----------------------------------------------------------------------------------------------------------
 
 
 def node(words: Words, context: Context) -> Element:
@@ -139,7 +137,9 @@ def fencing_topology(words: Words, nodes: Sequence[str]) -> Element:
     while (text := words.peek()) is not None:
         words.take("a device")
         if text == ":":
-            raise words.error("expected TARGET: or devices", near=text, remedy="the colon stands directly behind the target")
+            raise words.error(
+                "expected TARGET: or devices", near=text, remedy="the colon stands directly behind the target"
+            )
         if text.startswith("pattern:"):
             target = {"target-pattern": text[8:]}
         elif text.startswith("attr:") and "=" in text:
@@ -173,9 +173,6 @@ def _level(element: Element, target: dict[str, str], devices: str, counts: dict[
     return level
 
 
-# ---- tags and access ------------------------------------------------------------------------------------------------
-
-
 def tag(words: Words, context: Context) -> Element:
     words.need(2, "ID: OBJECT [OBJECT ...]")
     element = etree.Element("tag", id=bare_id(words.take("an id")).removesuffix(":"))
@@ -204,8 +201,16 @@ def _permissions(words: Words, right: str) -> list[Element]:
     spec: dict[str, str] = {}
     while (text := words.peek()) is not None and text.lower() not in RIGHTS:
         word, colon, rest = text.partition(":")
-        known = {"xpath": "xpath", "ref": "reference", "reference": "reference", "id": "reference", "tag": "object-type",
-                 "type": "object-type", "attribute": "attribute", "attr": "attribute"}.get(word)  # fmt: skip
+        known = {
+            "xpath": "xpath",
+            "ref": "reference",
+            "reference": "reference",
+            "id": "reference",
+            "tag": "object-type",
+            "type": "object-type",
+            "attribute": "attribute",
+            "attr": "attribute",
+        }.get(word)
         if known is not None and colon:
             spec[known] = rest
         elif text == SECRETS:
@@ -213,8 +218,11 @@ def _permissions(words: Words, right: str) -> list[Element]:
         elif word in SHORTCUTS:
             spec["xpath"] = _shortcut(words, word, rest.split(":") if colon else [])
         else:
-            raise words.error("is no specification of what may be accessed", near=text,
-                              remedy=f"xpath:, ref:, type:, attribute: or one of {', '.join((*SHORTCUTS, SECRETS))}")  # fmt: skip
+            raise words.error(
+                "is no specification of what may be accessed",
+                near=text,
+                remedy=f"xpath:, ref:, type:, attribute: or one of {', '.join((*SHORTCUTS, SECRETS))}",
+            )
         words.take("a specification")
     places = [name for name in ("xpath", "reference", "object-type") if name in spec]
     if not places:
@@ -274,9 +282,6 @@ def user(words: Words, context: Context) -> Element:
                 if name != "kind":
                     old.set({"reference": "ref", "object-type": "tag"}.get(str(name), str(name)), str(value))
     return element
-
-
-# ---- alerts ---------------------------------------------------------------------------------------------------------
 
 
 def alert(words: Words, context: Context) -> Element:

@@ -80,9 +80,6 @@ def _described(element: Element) -> list[str]:
     return [] if text is None else [f"description={quoted(text)}"]
 
 
-# ---- resources -------------------------------------------------------------------------------------------------------
-
-
 def _primitive(element: Element, how: Rendering) -> tuple[str, list[str]]:
     if element.get("template") is not None:
         agent = f"@{element.get('template')}"
@@ -128,7 +125,10 @@ def _operations(operations: Element, owner: Element, how: Rendering) -> list[str
 def _container(element: Element, how: Rendering) -> tuple[str, list[str]]:
     names = " ".join(how.style.dress("id", word(member.get("id") or "")) for member in members(element))
     body = _described(element)
-    body += [render_sets.attribute_set(child, how) for child in element.iterchildren("instance_attributes", "meta_attributes")]
+    body += [
+        render_sets.attribute_set(child, how)
+        for child in element.iterchildren("instance_attributes", "meta_attributes")
+    ]
     return f"{_id(element, how)} {names}", body
 
 
@@ -154,9 +154,6 @@ def _bundle(element: Element, how: Rendering) -> tuple[str, list[str]]:
 
 def _plain(element: Element, how: Rendering) -> list[str]:
     return [render_sets.pair_text(str(name), str(value), how) for name, value in element.attrib.items()]
-
-
-# ---- nodes and options -----------------------------------------------------------------------------------------------
 
 
 def _node(element: Element, how: Rendering) -> tuple[str, list[str]]:
@@ -190,9 +187,6 @@ def _topology(element: Element, how: Rendering) -> tuple[str, list[str]]:
     if len(rows) > 1 and len(set(rows.values())) == 1 and [f"{name}:" for name in how.nodes] == list(rows):
         return next(iter(rows.values())), []
     return "", [f"{word(key)} {devices}" for key, devices in rows.items()]
-
-
-# ---- tags, access, alerts --------------------------------------------------------------------------------------------
 
 
 def _tag(element: Element, how: Rendering) -> tuple[str, list[str]]:
@@ -254,7 +248,9 @@ def _alert(element: Element, how: Rendering) -> tuple[str, list[str]]:
         if child.tag == "select":
             body.append(" ".join(["select", *(_selected(each) for each in child.iterchildren(etree.Element))]))
         elif child.tag == "recipient":
-            sets = [render_sets.attribute_set(each, how, params="attributes") for each in child.iterchildren(etree.Element)]
+            sets = [
+                render_sets.attribute_set(each, how, params="attributes") for each in child.iterchildren(etree.Element)
+            ]
             words = [_path(how.shown(child.get("value") or "")), *_described(child), *sets]
             body.append(f"to {' '.join(words)}")
         else:
@@ -296,9 +292,6 @@ _RENDERERS: dict[str, Callable[[Element, Rendering], tuple[str, list[str]]]] = {
     "acl_group": _target,
     "alert": _alert,
 }
-
-
-# ---- does the text say all? ------------------------------------------------------------------------------------------
 
 
 def _says_all(found: Object, lines: list[str], nodes: Sequence[str]) -> bool:

@@ -130,9 +130,6 @@ def _date(element: Element) -> str:
     return " ".join([*words, *(f"{n}={quoted(v)}" for n, v in pairs if v is not None)])
 
 
-# ---- constraints: location, colocation, order, rsc_ticket ------------------------------------------------------------
-
-
 def _name(text: str | None, how: Rendering) -> str:
     return how.style.dress("id", word(text or ""))
 

@@ -15,13 +15,25 @@ from .sets import Context, attribute_set, nvpair, pair, pair_of, resolve
 MEMBER = "member"  # tag of a placeholder in a parsed container
 CONTAINER_ENGINES = ("docker", "podman", "rkt")
 OP_ATTRIBUTES = (
-    "interval", "timeout", "requires", "enabled", "role", "on-fail", "start-delay", "interval-origin",
-    "record-pending", "description", "disabled",
-)  # fmt: skip
+    "interval",
+    "timeout",
+    "requires",
+    "enabled",
+    "role",
+    "on-fail",
+    "start-delay",
+    "interval-origin",
+    "record-pending",
+    "description",
+    "disabled",
+)
 _SETS = {"params": "instance_attributes", "meta": "meta_attributes", "utilization": "utilization"}
 _PARTS = ("params", "meta", "utilization", "operations", "op")
 _OP_PARTS = ("op_params", "op_meta")
-_ENDS = (*_PARTS, *_OP_PARTS)  # what ends a list of attributes: the words of operations are no names, wherever they stand
+_ENDS = (
+    *_PARTS,
+    *_OP_PARTS,
+)  # what ends a list of attributes: the words of operations are no names, wherever they stand
 
 
 def primitive(words: Words, context: Context) -> Element:
@@ -140,8 +152,9 @@ def operation(words: Words, context: Context) -> Element:
             for each in loose:
                 if hint := did_you_mean(each.get("name") or "", ("interval",)):
                     raise words.error(f"operation {name}: there is no option {each.get('name')}{hint}")
-            raise words.error(f"operation {name}: interval= must stand before instance attributes",
-                              near=loose[0].get("name"))  # fmt: skip
+            raise words.error(
+                f"operation {name}: interval= must stand before instance attributes", near=loose[0].get("name")
+            )
     if "interval" not in element.attrib:
         element.set("interval", "0")
     return element
@@ -158,9 +171,6 @@ def _operation_pairs(words: Words, element: Element, loose: Element) -> None:
             continue
         words.take("a pair")
         element.set(*found)
-
-
-# ---- containers -----------------------------------------------------------------------------------------------------
 
 
 def group(words: Words, context: Context) -> Element:

@@ -27,11 +27,27 @@ _NUMBER = lazy_pattern(r"[+-]?\d+")
 _INFINITE = lazy_pattern(r"([+-]?)(?:inf|infinity|INF|INFINITY)")
 _OPERATION = lazy_pattern(r"(?:(string|integer|number|version):)?(lt|gt|lte|gte|eq|ne)", re.IGNORECASE)
 DATE_PARTS = (
-    "hours", "monthdays", "weekdays", "yearsdays", "yeardays", "months", "weeks", "years", "weekyears", "moon",
-    "minutes", "seconds",
-)  # fmt: skip
-_DATE_OPERATIONS = {"in": "in_range", "in_range": "in_range", "spec": "date_spec", "date_spec": "date_spec",
-                    "lt": "lt", "gt": "gt"}  # fmt: skip
+    "hours",
+    "monthdays",
+    "weekdays",
+    "yearsdays",
+    "yeardays",
+    "months",
+    "weeks",
+    "years",
+    "weekyears",
+    "moon",
+    "minutes",
+    "seconds",
+)
+_DATE_OPERATIONS = {
+    "in": "in_range",
+    "in_range": "in_range",
+    "spec": "date_spec",
+    "date_spec": "date_spec",
+    "lt": "lt",
+    "gt": "gt",
+}
 
 
 class Context(msgspec.Struct, frozen=True, kw_only=True):
@@ -123,7 +139,9 @@ def pair(text: str, words: Words) -> Element | None:
     if text.startswith("$"):
         named = _PAIR_WITH_ID.fullmatch(text)
         if named is None or named[1] in ("id", "id-ref"):
-            raise words.error("an id comes first in its list", near=text, remedy="for the id of one pair say $ID:NAME=VALUE")
+            raise words.error(
+                "an id comes first in its list", near=text, remedy="for the id of one pair say $ID:NAME=VALUE"
+            )
         element = nvpair(named[2] or named[1], named[3])
         element.set("id", named[1])
         return element
@@ -146,9 +164,6 @@ def nvpair(name: str, value: str | None) -> Element:
     return element
 
 
-# ---- rules ----------------------------------------------------------------------------------------------------------
-
-
 def rule(words: Words, context: Context) -> Element:
     """What stands behind the word `rule`: ids, role, score, expressions."""
     element = etree.Element("rule")
@@ -168,8 +183,7 @@ def rule(words: Words, context: Context) -> Element:
         if word is None:
             break
         if joined is not None and joined != word:
-            raise words.error(f"and and or cannot be mixed in one rule ({joined}, then {word})",
-                              remedy="use two rules")  # fmt: skip
+            raise words.error(f"and and or cannot be mixed in one rule ({joined}, then {word})", remedy="use two rules")
         joined = word
     if joined == "or":
         element.set("boolean-op", "or")

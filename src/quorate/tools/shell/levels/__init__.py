@@ -28,9 +28,6 @@ import msgspec
 
 from ..session import Session
 
-# ---- levels and commands ---------------------------------------------------------------------------------------------
-
-
 Run = Callable[[Session, list[str]], int]
 # The words behind the command's name, the last one being typed (perhaps ""): what may stand in its place, unfiltered.
 Complete = Callable[[Session, list[str]], Iterable[str]]
@@ -86,9 +83,6 @@ class Level(msgspec.Struct, frozen=True, kw_only=True):
                 yield command.name
                 yield from command.aliases
         yield from self.sublevels
-
-
-# ---- the table of levels ---------------------------------------------------------------------------------------------
 
 
 ROOT = "root"

@@ -101,7 +101,9 @@ def _commit(session: Session, words: list[str]) -> int:
     code, _, errors = session.output_of("crm_verify", "--xml-file", path, "-V")
     if code != 0 and not session.options.force:
         session.call.err.write(errors)
-        return session.error(f"{name} was not committed; correct it, or commit it in spite of that: crm -F cib commit {name}")
+        return session.error(
+            f"{name} was not committed; correct it, or commit it in spite of that: crm -F cib commit {name}"
+        )
     code, _, errors = session.output_of("crm_shadow", "--commit", name, "--force", "--batch", at_home=True)
     if code != 0:
         raise CommandFailed(code, errors.strip().removeprefix("crm_shadow: "))
@@ -147,20 +149,54 @@ LEVEL = Level(
     name="cib",
     summary="Shadow configurations: try changes before the cluster gets them",
     commands=(
-        Command(name="new", usage="NAME [force] [empty]", summary="Copy the cluster's configuration and use the copy",
-                example="cib new trial", run=_new),
-        Command(name="use", usage="[NAME]", summary="Work on a shadow configuration; without a name, on the cluster",
-                example="cib use trial", run=_use, complete=_complete),
-        Command(name="reset", usage="[NAME]", summary="Copy the cluster's configuration again", example="cib reset trial",
-                run=_reset, complete=_complete),
-        Command(name="commit", usage="[NAME]", summary="Give the shadow's configuration to the cluster",
-                example="cib commit trial", run=_commit, complete=_complete),
-        Command(name="delete", usage="NAME [NAME ...]", summary="Delete shadow configurations", example="cib delete trial",
-                run=_delete, complete=_complete),
+        Command(
+            name="new",
+            usage="NAME [force] [empty]",
+            summary="Copy the cluster's configuration and use the copy",
+            example="cib new trial",
+            run=_new,
+        ),
+        Command(
+            name="use",
+            usage="[NAME]",
+            summary="Work on a shadow configuration; without a name, on the cluster",
+            example="cib use trial",
+            run=_use,
+            complete=_complete,
+        ),
+        Command(
+            name="reset",
+            usage="[NAME]",
+            summary="Copy the cluster's configuration again",
+            example="cib reset trial",
+            run=_reset,
+            complete=_complete,
+        ),
+        Command(
+            name="commit",
+            usage="[NAME]",
+            summary="Give the shadow's configuration to the cluster",
+            example="cib commit trial",
+            run=_commit,
+            complete=_complete,
+        ),
+        Command(
+            name="delete",
+            usage="NAME [NAME ...]",
+            summary="Delete shadow configurations",
+            example="cib delete trial",
+            run=_delete,
+            complete=_complete,
+        ),
         Command(name="diff", summary="Difference between shadow and cluster", example="cib diff", run=_diff),
         Command(name="list", summary="Shadow configurations", example="cib list", run=_list),
-        Command(name="import", usage="FILE [NAME]", summary="Make a shadow configuration of a file",
-                example="cib import /tmp/cib.xml trial", run=_import,
-                complete=completions.words()),
+        Command(
+            name="import",
+            usage="FILE [NAME]",
+            summary="Make a shadow configuration of a file",
+            example="cib import /tmp/cib.xml trial",
+            run=_import,
+            complete=completions.words(),
+        ),
     ),
-)  # fmt: skip
+)

@@ -48,9 +48,6 @@ def _status(session: Session, words: list[str]) -> int:
     return 0 if facts.quorate else 1
 
 
-# ---- health ---------------------------------------------------------------------------------------------------------
-
-
 def _health(session: Session, words: list[str]) -> int:
     """One line for each thing that was looked at; 1 when one of them is not as it should be."""
     facts = _facts(session)
@@ -81,8 +78,13 @@ def _safety(session: Session) -> list[tuple[str, bool, str]]:
     diagnosis = examine(gathered.facts)
     unsafe = [finding for finding in diagnosis.findings if finding.severity >= Severity.UNSAFE]
     if unsafe:
-        return [("safety", False, f"{in_words(finding.what)}; {in_words(finding.remedy)} (quorate doctor)") for finding in unsafe]
-    return [("safety", True, f"{verdict(diagnosis, gathered)}" + ("; see quorate doctor" if diagnosis.findings else ""))]
+        return [
+            ("safety", False, f"{in_words(finding.what)}; {in_words(finding.remedy)} (quorate doctor)")
+            for finding in unsafe
+        ]
+    return [
+        ("safety", True, f"{verdict(diagnosis, gathered)}" + ("; see quorate doctor" if diagnosis.findings else ""))
+    ]
 
 
 def _verified(session: Session) -> tuple[str, bool, str]:
@@ -99,14 +101,13 @@ def _failures(session: Session) -> tuple[str, bool, str]:
     return "resources", not failed, "; ".join(failed) if failed else "no failed actions"
 
 
-# ---- start and stop -------------------------------------------------------------------------------------------------
-
-
 def _start(session: Session, words: list[str]) -> int:
     """Start the cluster on this node, by systemd where that runs. For another node, the user is told to start it there."""
     if words:
-        return session.error(f"{', '.join(words)} cannot be reached before the program runs there; "
-                             "run `crm cluster start` (or `quorate run`) on it")  # fmt: skip
+        return session.error(
+            f"{', '.join(words)} cannot be reached before the program runs there; "
+            "run `crm cluster start` (or `quorate run`) on it"
+        )
     try:
         facts = _facts(session)
     except CommandFailed:
@@ -117,7 +118,9 @@ def _start(session: Session, words: list[str]) -> int:
 
 def _start_here(session: Session) -> int:
     if not has_systemd():
-        return session.error("systemd does not run here: start this node with `quorate run` under what supervises its services")
+        return session.error(
+            "systemd does not run here: start this node with `quorate run` under what supervises its services"
+        )
     done = subprocess.run(["systemctl", "start", UNIT], capture_output=True, text=True, errors="replace", check=False)
     if done.returncode:
         return session.error(f"systemctl start {UNIT}: {done.stderr.strip()}")
@@ -151,7 +154,9 @@ def _stop(session: Session, words: list[str]) -> int:
 def _see_out(session: Session, here: str, leaving: set[str]) -> int:
     """Wait until the nodes have left, so that what is typed next finds them stopped."""
     if staying := who_stays(leaving, lambda: _present(session, here)):
-        return session.error(f"{' '.join(staying)}: not left within {LEAVING_SECONDS:g} s; `crm_mon -1` shows what holds it")
+        return session.error(
+            f"{' '.join(staying)}: not left within {LEAVING_SECONDS:g} s; `crm_mon -1` shows what holds it"
+        )
     return 0
 
 
@@ -212,9 +217,6 @@ def _wait_for_startup(session: Session, words: list[str]) -> int:
         time.sleep(STEP_SECONDS)
 
 
-# ---- members --------------------------------------------------------------------------------------------------------
-
-
 _REMOVAL_OPTIONS = ("-c", "--cluster-node", "-y", "--yes", "-F", "--force", "-q", "--quiet")  # crmsh's
 
 
@@ -222,7 +224,9 @@ def _remove(session: Session, words: list[str]) -> int:
     """Remove nodes as crmsh does: they are emptied, stopped, and taken out of the settings of all. Ends at the first for which that
     fails."""
     if "--qdevice" in words:
-        return session.error("`quorate arbiters` shows who is asked beside the nodes, and `quorate arbiter remove NAME` takes one out")
+        return session.error(
+            "`quorate arbiters` shows who is asked beside the nodes, and `quorate arbiter remove NAME` takes one out"
+        )
     names = [word for word in words if not word.startswith("-")]  # also the one after -c
     if not names or any(word.startswith("-") and word not in _REMOVAL_OPTIONS for word in words):
         raise session.usage("cluster remove [--yes] [--force] NODE ...")
@@ -258,8 +262,15 @@ def _take_out(session: Session, name: str, forced: bool) -> int:
     """Remove a node by `quorate node remove`, and say what that says as this shell says it."""
     session.info(f"removing {name}")
     words = ["remove", name, "--stop", "--yes", *(["--force"] if forced else [])]
-    done = subprocess.run(_program("node", words), cwd=session.call.cwd, text=True, errors="replace", capture_output=True, check=False,
-                          env={**os.environ, **session.call.environ})  # fmt: skip
+    done = subprocess.run(
+        _program("node", words),
+        cwd=session.call.cwd,
+        text=True,
+        errors="replace",
+        capture_output=True,
+        check=False,
+        env={**os.environ, **session.call.environ},
+    )
     for line in done.stdout.splitlines():
         session.say(line)
     for line in done.stderr.splitlines():
@@ -295,8 +306,15 @@ def _quorate(session: Session, subcommand: str, words: list[str]) -> int:
     has_screen = session.call.interactive
     if has_screen:
         sys.stdout.flush()
-    done = subprocess.run(_program(subcommand, words), cwd=session.call.cwd, text=True, errors="replace",
-                          capture_output=not has_screen, check=False, env={**os.environ, **session.call.environ})  # fmt: skip
+    done = subprocess.run(
+        _program(subcommand, words),
+        cwd=session.call.cwd,
+        text=True,
+        errors="replace",
+        capture_output=not has_screen,
+        check=False,
+        env={**os.environ, **session.call.environ},
+    )
     if not has_screen:
         session.call.out.write(done.stdout)
         session.call.err.write(done.stderr)
@@ -323,27 +341,71 @@ LEVEL = Level(
     summary="The cluster as a whole: membership, health, start and stop",
     commands=(
         Command(name="status", summary="Membership, quorum, rights and links", example="cluster status", run=_status),
-        Command(name="health", summary="Check quorum, nodes, links, configuration, resources and safety", example="cluster health",
-                run=_health, details="Ends with 1 when something is not as it should be; that line begins with BAD."),
+        Command(
+            name="health",
+            summary="Check quorum, nodes, links, configuration, resources and safety",
+            example="cluster health",
+            run=_health,
+            details="Ends with 1 when something is not as it should be; that line begins with BAD.",
+        ),
         Command(name="start", summary="Start this node", example="cluster start", run=_start),
-        Command(name="stop", usage="[NODE ...|--all] [--force]", summary="Empty nodes and let them leave",
-                example="cluster stop node3", run=_stop, complete=_RUNNING,
-                details="Where that costs quorum or a service, it says so and asks; a script needs --force then."),
-        Command(name="wait_for_startup", usage="[SECONDS]", summary="Wait until the cluster has started",
-                example="cluster wait_for_startup 60", run=_wait_for_startup),
-        Command(name="remove", usage="[--yes] [--force] NODE ...", summary="Take nodes out of the cluster for good",
-                example="cluster remove node3", run=_remove, complete=completions.nodes, aliases=("delete",),
-                details="The same as `quorate node remove --stop NODE`. A script needs --yes for a node that is up."),
-        Command(name="init", usage="--cluster NAME --node NAME=ADDRESS ...", summary="Write the first files of this node",
-                example="cluster init --cluster web --node a=10.0.0.1 --node b=10.0.0.2", run=_init,
-                details="The same as `quorate init`, which tells the next steps: the key, the other nodes. Nothing is started."),
-        Command(name="invite", usage="[--minutes 10] [NODE ...]", summary="Give quorate.toml and the key to new nodes",
-                example="cluster invite node3", run=_invite,
-                details="Prints what to type on the new node. Without NODE all are invited that are not up."),
-        Command(name="join", usage="ADDRESS", summary="Fetch quorate.toml and the key from a node that invites",
-                example="cluster join 10.0.0.1", run=_join,
-                details="Asks for the code that `crm cluster invite` shows on the other node. Nothing is started."),
-        Command(name="restart", summary="Why there is none", example="cluster stop", run=_elsewhere(
-                "stop the node with `crm cluster stop`, then start it again: a node that left cannot be told anything")),
+        Command(
+            name="stop",
+            usage="[NODE ...|--all] [--force]",
+            summary="Empty nodes and let them leave",
+            example="cluster stop node3",
+            run=_stop,
+            complete=_RUNNING,
+            details="Where that costs quorum or a service, it says so and asks; a script needs --force then.",
+        ),
+        Command(
+            name="wait_for_startup",
+            usage="[SECONDS]",
+            summary="Wait until the cluster has started",
+            example="cluster wait_for_startup 60",
+            run=_wait_for_startup,
+        ),
+        Command(
+            name="remove",
+            usage="[--yes] [--force] NODE ...",
+            summary="Take nodes out of the cluster for good",
+            example="cluster remove node3",
+            run=_remove,
+            complete=completions.nodes,
+            aliases=("delete",),
+            details="The same as `quorate node remove --stop NODE`. A script needs --yes for a node that is up.",
+        ),
+        Command(
+            name="init",
+            usage="--cluster NAME --node NAME=ADDRESS ...",
+            summary="Write the first files of this node",
+            example="cluster init --cluster web --node a=10.0.0.1 --node b=10.0.0.2",
+            run=_init,
+            details="The same as `quorate init`, which tells the next steps: the key, the other nodes. Nothing is started.",
+        ),
+        Command(
+            name="invite",
+            usage="[--minutes 10] [NODE ...]",
+            summary="Give quorate.toml and the key to new nodes",
+            example="cluster invite node3",
+            run=_invite,
+            details="Prints what to type on the new node. Without NODE all are invited that are not up.",
+        ),
+        Command(
+            name="join",
+            usage="ADDRESS",
+            summary="Fetch quorate.toml and the key from a node that invites",
+            example="cluster join 10.0.0.1",
+            run=_join,
+            details="Asks for the code that `crm cluster invite` shows on the other node. Nothing is started.",
+        ),
+        Command(
+            name="restart",
+            summary="Why there is none",
+            example="cluster stop",
+            run=_elsewhere(
+                "stop the node with `crm cluster stop`, then start it again: a node that left cannot be told anything"
+            ),
+        ),
     ),
-)  # fmt: skip
+)

@@ -58,11 +58,17 @@ def _monitor(session: Session, words: list[str]) -> int:
         raise LanguageError(f"{name} is a {found.keyword}, not a primitive")
     interval = operation.get("interval") or ""
     for each in found.element.iterfind("operations/op"):
-        if each.get("name") == "monitor" and each.get("interval") == interval and each.get("role") == operation.get("role"):
+        if (
+            each.get("name") == "monitor"
+            and each.get("interval") == interval
+            and each.get("role") == operation.get("role")
+        ):
             raise LanguageError(f"{name} has a monitor operation with interval {interval} already")
         if each.get("name") == "monitor" and each.get("interval") == interval:
-            raise LanguageError(f"{name} has a monitor operation with interval {interval} for another role",
-                                remedy="each monitor operation needs an interval of its own")  # fmt: skip
+            raise LanguageError(
+                f"{name} has a monitor operation with interval {interval} for another role",
+                remedy="each monitor operation needs an interval of its own",
+            )
     with staged.step():
         configure_changes.add_operation(staged.configuration, found.element, operation)
     return 0
@@ -119,8 +125,16 @@ def _rename(session: Session, words: list[str]) -> int:
     return 0
 
 
-def _object_command(keyword: str, usage: str, summary: str, example: str, *, aliases: tuple[str, ...] = (),
-                    older: tuple[str, ...] = (), hidden: bool = False) -> Command:  # fmt: skip
+def _object_command(
+    keyword: str,
+    usage: str,
+    summary: str,
+    example: str,
+    *,
+    aliases: tuple[str, ...] = (),
+    older: tuple[str, ...] = (),
+    hidden: bool = False,
+) -> Command:
     return Command(
         name=keyword,
         usage=usage,
@@ -136,52 +150,120 @@ def _object_command(keyword: str, usage: str, summary: str, example: str, *, ali
 
 _OBJECTS = (
     _object_command(
-        "primitive", "ID [CLASS:[PROVIDER:]]TYPE|@TEMPLATE [params ...] [meta ...] [utilization ...] [op ...]",
-        "Define a resource", "primitive vip IPaddr2 ip=10.0.0.5 op monitor interval=10s",
+        "primitive",
+        "ID [CLASS:[PROVIDER:]]TYPE|@TEMPLATE [params ...] [meta ...] [utilization ...] [op ...]",
+        "Define a resource",
+        "primitive vip IPaddr2 ip=10.0.0.5 op monitor interval=10s",
     ),
-    _object_command("group", "ID MEMBER [MEMBER ...] [description=...] [meta ...]",
-                    "Resources that run on one node, started in order", "group web-group vip web"),
-    _object_command("clone", "ID RESOURCE [description=...] [meta ...]", "A resource that runs on several nodes",
-                    "clone cl-ping ping meta interleave=true"),
-    _object_command("promotable", "ID RESOURCE [meta ...]", "A clone with instances that can be promoted",
-                    "promotable db-clone db meta promoted-max=1"),
-    _object_command("ms", "ID RESOURCE [meta ...]", "Old word for a promotable clone",
-                    "ms db-clone db meta master-max=1", older=("master",)),
-    _object_command("bundle", "ID docker|podman ... [network ...] [storage ...] [primitive RESOURCE] [meta ...]",
-                    "A resource in containers", "bundle httpd podman image=pcmk:http replicas=2"),
-    _object_command("rsc_template", "ID [CLASS:[PROVIDER:]]TYPE [params ...] [meta ...] [op ...]",
-                    "What similar resources have in common", "rsc_template vm VirtualDomain op monitor interval=30s"),
-    _object_command("location", "ID RESOURCE|/PATTERN/|{ SET } [role=...] SCORE: NODE | rule ...",
-                    "Where a resource shall run, or never", "location web-home web 100: node1"),
-    _object_command("colocation", "ID SCORE: RESOURCE[:ROLE] WITH[:ROLE] | SETS [node-attribute=...]",
-                    "What runs on the same node, or never does", "colocation web-with-vip inf: web vip",
-                    older=("collocation",)),
-    _object_command("order", "ID [KIND:] FIRST[:ACTION] THEN[:ACTION] | SETS [symmetrical=...]",
-                    "What is done before what", "order vip-first Mandatory: vip web"),
-    _object_command("rsc_ticket", "ID TICKET: RESOURCE[:ROLE] [...] [loss-policy=...]",
-                    "What needs a ticket", "rsc_ticket web-ticket ticketA: web loss-policy=stop"),
-    _object_command("property", "[SET-ID:] [rule ...] NAME=VALUE ...", "Options of the cluster",
-                    "property maintenance-mode=true"),
-    _object_command("rsc_defaults", "[SET-ID:] [rule ...] NAME=VALUE ...", "Meta attributes of all resources",
-                    "rsc_defaults resource-stickiness=100"),
-    _object_command("op_defaults", "[SET-ID:] [rule ...] NAME=VALUE ...", "Attributes of all operations",
-                    "op_defaults timeout=60s"),
-    _object_command("fencing_topology", "DEVICES ... | TARGET DEVICES ... [TARGET ...]", "Fence devices, in what order",
-                    "fencing_topology node1: ipmi1 pdu1,pdu2"),
-    _object_command("node", "[ID:] NAME[:TYPE] [attributes ...] [utilization ...]", "A node's attributes",
-                    "node node1 attributes rack=a"),
+    _object_command(
+        "group",
+        "ID MEMBER [MEMBER ...] [description=...] [meta ...]",
+        "Resources that run on one node, started in order",
+        "group web-group vip web",
+    ),
+    _object_command(
+        "clone",
+        "ID RESOURCE [description=...] [meta ...]",
+        "A resource that runs on several nodes",
+        "clone cl-ping ping meta interleave=true",
+    ),
+    _object_command(
+        "promotable",
+        "ID RESOURCE [meta ...]",
+        "A clone with instances that can be promoted",
+        "promotable db-clone db meta promoted-max=1",
+    ),
+    _object_command(
+        "ms",
+        "ID RESOURCE [meta ...]",
+        "Old word for a promotable clone",
+        "ms db-clone db meta master-max=1",
+        older=("master",),
+    ),
+    _object_command(
+        "bundle",
+        "ID docker|podman ... [network ...] [storage ...] [primitive RESOURCE] [meta ...]",
+        "A resource in containers",
+        "bundle httpd podman image=pcmk:http replicas=2",
+    ),
+    _object_command(
+        "rsc_template",
+        "ID [CLASS:[PROVIDER:]]TYPE [params ...] [meta ...] [op ...]",
+        "What similar resources have in common",
+        "rsc_template vm VirtualDomain op monitor interval=30s",
+    ),
+    _object_command(
+        "location",
+        "ID RESOURCE|/PATTERN/|{ SET } [role=...] SCORE: NODE | rule ...",
+        "Where a resource shall run, or never",
+        "location web-home web 100: node1",
+    ),
+    _object_command(
+        "colocation",
+        "ID SCORE: RESOURCE[:ROLE] WITH[:ROLE] | SETS [node-attribute=...]",
+        "What runs on the same node, or never does",
+        "colocation web-with-vip inf: web vip",
+        older=("collocation",),
+    ),
+    _object_command(
+        "order",
+        "ID [KIND:] FIRST[:ACTION] THEN[:ACTION] | SETS [symmetrical=...]",
+        "What is done before what",
+        "order vip-first Mandatory: vip web",
+    ),
+    _object_command(
+        "rsc_ticket",
+        "ID TICKET: RESOURCE[:ROLE] [...] [loss-policy=...]",
+        "What needs a ticket",
+        "rsc_ticket web-ticket ticketA: web loss-policy=stop",
+    ),
+    _object_command(
+        "property", "[SET-ID:] [rule ...] NAME=VALUE ...", "Options of the cluster", "property maintenance-mode=true"
+    ),
+    _object_command(
+        "rsc_defaults",
+        "[SET-ID:] [rule ...] NAME=VALUE ...",
+        "Meta attributes of all resources",
+        "rsc_defaults resource-stickiness=100",
+    ),
+    _object_command(
+        "op_defaults", "[SET-ID:] [rule ...] NAME=VALUE ...", "Attributes of all operations", "op_defaults timeout=60s"
+    ),
+    _object_command(
+        "fencing_topology",
+        "DEVICES ... | TARGET DEVICES ... [TARGET ...]",
+        "Fence devices, in what order",
+        "fencing_topology node1: ipmi1 pdu1,pdu2",
+    ),
+    _object_command(
+        "node",
+        "[ID:] NAME[:TYPE] [attributes ...] [utilization ...]",
+        "A node's attributes",
+        "node node1 attributes rack=a",
+    ),
     _object_command("tag", "ID: OBJECT [OBJECT ...]", "A name for several objects", "tag web: vip apache"),
-    _object_command("role", "ID RIGHT SPECIFICATION ...", "A role of the access control",
-                    "role starter write meta:web:target-role"),
+    _object_command(
+        "role", "ID RIGHT SPECIFICATION ...", "A role of the access control", "role starter write meta:web:target-role"
+    ),
     _object_command("acl_target", "USER ROLE [ROLE ...]", "Roles of a user", "acl_target joe operator"),
     _object_command("acl_group", "GROUP ROLE [ROLE ...]", "Roles of a group of the system", "acl_group staff operator"),
-    _object_command("user", "NAME role:ROLE ... | RIGHT ...", "Access of a user in configurations of the first schema",
-                    "user joe role:operator", hidden=True),
-    _object_command("alert", "ID PATH [attributes ...] [meta ...] [select ...] [to { RECIPIENT ... }]",
-                    "A program that is told of events", "alert log /usr/share/alerts/file.sh to /var/log/alerts.log"),
-    _object_command("xml", "XML", "An object written as XML",
-                    "xml '<rsc_location id=\"l1\" rsc=\"vip\" node=\"node1\" score=\"50\"/>'"),
-)  # fmt: skip
+    _object_command(
+        "user",
+        "NAME role:ROLE ... | RIGHT ...",
+        "Access of a user in configurations of the first schema",
+        "user joe role:operator",
+        hidden=True,
+    ),
+    _object_command(
+        "alert",
+        "ID PATH [attributes ...] [meta ...] [select ...] [to { RECIPIENT ... }]",
+        "A program that is told of events",
+        "alert log /usr/share/alerts/file.sh to /var/log/alerts.log",
+    ),
+    _object_command(
+        "xml", "XML", "An object written as XML", 'xml \'<rsc_location id="l1" rsc="vip" node="node1" score="50"/>\''
+    ),
+)
 
 LEVEL = Level(
     name="configure",
@@ -190,18 +272,42 @@ LEVEL = Level(
     leave=configure_commit.leave,
     commands=(
         *_OBJECTS,
-        Command(name="monitor", usage="RESOURCE[:ROLE] INTERVAL[:TIMEOUT]", summary="Add a monitor operation",
-                example="configure monitor vip 20s:30s", run=_monitor, complete=completions.first(completions.primitives)),
-        Command(name="modgroup", usage="GROUP add MEMBER [after|before MEMBER] | GROUP remove MEMBER",
-                summary="Add a member to a group, or take one out", example="configure modgroup web-group add fs before web",
-                run=_modgroup, complete=completions.modgroup),
-        Command(name="delete", usage="[--force] ID [ID ...]", summary="Delete objects, and what depends on them",
-                example="configure delete web-home", run=_delete, complete=completions.ids, older=("rm",)),
-        Command(name="rename", usage="OLD-ID NEW-ID", summary="Give an object another id, everywhere",
-                example="configure rename web apache", run=_rename, complete=completions.first(completions.ids)),
+        Command(
+            name="monitor",
+            usage="RESOURCE[:ROLE] INTERVAL[:TIMEOUT]",
+            summary="Add a monitor operation",
+            example="configure monitor vip 20s:30s",
+            run=_monitor,
+            complete=completions.first(completions.primitives),
+        ),
+        Command(
+            name="modgroup",
+            usage="GROUP add MEMBER [after|before MEMBER] | GROUP remove MEMBER",
+            summary="Add a member to a group, or take one out",
+            example="configure modgroup web-group add fs before web",
+            run=_modgroup,
+            complete=completions.modgroup,
+        ),
+        Command(
+            name="delete",
+            usage="[--force] ID [ID ...]",
+            summary="Delete objects, and what depends on them",
+            example="configure delete web-home",
+            run=_delete,
+            complete=completions.ids,
+            older=("rm",),
+        ),
+        Command(
+            name="rename",
+            usage="OLD-ID NEW-ID",
+            summary="Give an object another id, everywhere",
+            example="configure rename web apache",
+            run=_rename,
+            complete=completions.first(completions.ids),
+        ),
         *configure_show.COMMANDS,
         *configure_changes.COMMANDS,
         *configure_load.COMMANDS,
         *configure_commit.COMMANDS,
     ),
-)  # fmt: skip
+)

@@ -15,7 +15,16 @@ from ..session import Session
 from ..structure import did_you_mean, erase, erase_nodes, find, require
 from . import Command
 
-_OPERATION_ATTRIBUTES = ("interval", "timeout", "on-fail", "role", "enabled", "start-delay", "record-pending", "description")
+_OPERATION_ATTRIBUTES = (
+    "interval",
+    "timeout",
+    "on-fail",
+    "role",
+    "enabled",
+    "start-delay",
+    "record-pending",
+    "description",
+)
 _ONCE = ("start", "stop", "promote", "demote", "migrate_to", "migrate_from")
 
 
@@ -43,9 +52,6 @@ def add_operation(configuration: Element, primitive: Element, operation: Element
     assign(primitive, taken_ids(configuration))
 
 
-# ---- set ------------------------------------------------------------------------------------------------------------
-
-
 def _set(session: Session, words: list[str]) -> int:
     if len(words) != 2 or not words[1]:
         raise session.usage("set OBJECT.[OPERATION.][INTERVAL.]NAME VALUE")
@@ -57,8 +63,9 @@ def _set(session: Session, words: list[str]) -> int:
         if found is not None:
             break
     else:
-        raise LanguageError(f"set: there is no object {parts[0]}"
-                            + did_you_mean(parts[0], [each.id for each in staged.objects()]))  # fmt: skip
+        raise LanguageError(
+            f"set: there is no object {parts[0]}" + did_you_mean(parts[0], [each.id for each in staged.objects()])
+        )
     rest = parts[cut:]
     with staged.step():
         if len(rest) == 1:
@@ -81,15 +88,23 @@ def _set_pair(found: Object, name: str, value: str) -> None:
         pairs = [pair for pair in found.element.iterfind(".//nvpair") if pair.get("name") == name]
     if not pairs:
         known = [p.get("name") or "" for p in found.element.iterfind("*/nvpair")]
-        raise LanguageError(f"set: {found.id} has no attribute {name}{did_you_mean(name, known)}",
-                            remedy=f"to add one, use `edit {found.id}`")  # fmt: skip
+        raise LanguageError(
+            f"set: {found.id} has no attribute {name}{did_you_mean(name, known)}",
+            remedy=f"to add one, use `edit {found.id}`",
+        )
     pairs[0].set("value", value)
 
 
 def _set_operation(session: Session, found: Object, rest: list[str], value: str) -> None:
     """One that is done once is there without being written: its first value makes it."""
     operations = [op for op in found.element.iterfind("operations/op") if op.get("name") == rest[0]]
-    if not operations and found.element.tag == "primitive" and rest[0] in _ONCE and len(rest) == 2 and rest[1] in _OPERATION_ATTRIBUTES:
+    if (
+        not operations
+        and found.element.tag == "primitive"
+        and rest[0] in _ONCE
+        and len(rest) == 2
+        and rest[1] in _OPERATION_ATTRIBUTES
+    ):
         made = etree.Element("op", {"name": rest[0], "interval": "0", rest[1]: value})
         add_operation(session.staged.configuration, found.element, made)
         return
@@ -100,10 +115,14 @@ def _set_operation(session: Session, found: Object, rest: list[str], value: str)
         if not operations:
             raise LanguageError(f"set: {found.id} has no operation {rest[0]} with interval {rest[1]}")
     elif len(operations) > 1:
-        raise LanguageError(f"set: {found.id} has several operations {rest[0]}",
-                            remedy=f"name the interval: {found.id}.{rest[0]}.INTERVAL.{rest[1]}")  # fmt: skip
+        raise LanguageError(
+            f"set: {found.id} has several operations {rest[0]}",
+            remedy=f"name the interval: {found.id}.{rest[0]}.INTERVAL.{rest[1]}",
+        )
     if rest[-1] not in _OPERATION_ATTRIBUTES:
-        raise LanguageError(f"set: {rest[-1]!r} is no attribute of an operation{did_you_mean(rest[-1], _OPERATION_ATTRIBUTES)}")
+        raise LanguageError(
+            f"set: {rest[-1]!r} is no attribute of an operation{did_you_mean(rest[-1], _OPERATION_ATTRIBUTES)}"
+        )
     operations[0].set(rest[-1], value)
 
 
@@ -119,9 +138,6 @@ def _erase(session: Session, words: list[str]) -> int:
         if was_auto:
             failover_time.keep_auto(session.staged.cib)
     return 0
-
-
-# ---- default-timeouts -----------------------------------------------------------------------------------------------
 
 
 def _default_timeouts(session: Session, words: list[str]) -> int:
@@ -158,9 +174,6 @@ def _advised_timeouts(session: Session, found: Object) -> None:
         made = etree.Element("op", name=name, timeout=interval_text(advised.timeout_ms), interval="0")
         add_operation(session.staged.configuration, found.element, made)
         operations = found.element.find("operations")
-
-
-# ---- assist ---------------------------------------------------------------------------------------------------------
 
 
 def _assist(session: Session, words: list[str]) -> int:
@@ -218,8 +231,10 @@ def _weak_bond(session: Session, names: list[str]) -> None:
     for name in names:
         found = find(staged.configuration, name)
         if found is None or found.element.tag not in RESOURCE_TAGS:
-            raise LanguageError(f"assist: there is no resource {name}"
-                                + did_you_mean(name, [e.id for e in staged.objects() if e.element.tag in RESOURCE_TAGS]))  # fmt: skip
+            raise LanguageError(
+                f"assist: there is no resource {name}"
+                + did_you_mean(name, [e.id for e in staged.objects() if e.element.tag in RESOURCE_TAGS])
+            )
     taken = taken_ids(staged.configuration)
     dummy, constraint = unique("place-dummy-1", taken), unique("place-constraint-1", taken)
     session.say("A bond of resources that stay independent of each other; this is made:")
@@ -230,14 +245,37 @@ def _weak_bond(session: Session, names: list[str]) -> None:
 
 
 COMMANDS = (
-    Command(name="set", usage="OBJECT.[OPERATION.][INTERVAL.]NAME VALUE", summary="Change one value of an object",
-            example="configure set vip.ip 10.0.0.6", run=_set),
-    Command(name="erase", usage="[nodes]", summary="Take everything out but the nodes; with `nodes`, the nodes", example="configure erase",
-            run=_erase, complete=completions.first(completions.words("nodes"))),
-    Command(name="default-timeouts", usage="ID [ID ...]", summary="Set timeouts as the agent advises them",
-            example="configure default-timeouts vip", run=_default_timeouts, complete=completions.primitives,
-            aliases=(), older=("default_timeouts",)),
-    Command(name="assist", usage="template PRIMITIVE ... | weak-bond RESOURCE RESOURCE ...",
-            summary="Build common patterns", example="configure assist weak-bond web db", run=_assist,
-            complete=completions.sequence(completions.words("template", "weak-bond"), completions.resources)),
-)  # fmt: skip
+    Command(
+        name="set",
+        usage="OBJECT.[OPERATION.][INTERVAL.]NAME VALUE",
+        summary="Change one value of an object",
+        example="configure set vip.ip 10.0.0.6",
+        run=_set,
+    ),
+    Command(
+        name="erase",
+        usage="[nodes]",
+        summary="Take everything out but the nodes; with `nodes`, the nodes",
+        example="configure erase",
+        run=_erase,
+        complete=completions.first(completions.words("nodes")),
+    ),
+    Command(
+        name="default-timeouts",
+        usage="ID [ID ...]",
+        summary="Set timeouts as the agent advises them",
+        example="configure default-timeouts vip",
+        run=_default_timeouts,
+        complete=completions.primitives,
+        aliases=(),
+        older=("default_timeouts",),
+    ),
+    Command(
+        name="assist",
+        usage="template PRIMITIVE ... | weak-bond RESOURCE RESOURCE ...",
+        summary="Build common patterns",
+        example="configure assist weak-bond web db",
+        run=_assist,
+        complete=completions.sequence(completions.words("template", "weak-bond"), completions.resources),
+    ),
+)

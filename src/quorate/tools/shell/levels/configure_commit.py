@@ -25,8 +25,15 @@ from ..structure import did_you_mean, find
 from . import Command
 from .configure_changes import refuse_active
 
-SCHEMAS = ("pacemaker-1.0", "pacemaker-1.2", "pacemaker-1.3", "pacemaker-2.0",
-           *(f"pacemaker-2.{n}" for n in range(1, 11)), *(f"pacemaker-3.{n}" for n in range(11)), "pacemaker-4.0")  # fmt: skip
+SCHEMAS = (
+    "pacemaker-1.0",
+    "pacemaker-1.2",
+    "pacemaker-1.3",
+    "pacemaker-2.0",
+    *(f"pacemaker-2.{n}" for n in range(1, 11)),
+    *(f"pacemaker-3.{n}" for n in range(11)),
+    "pacemaker-4.0",
+)
 
 
 def say_findings(session: Session, findings: list[Remark]) -> bool:
@@ -51,7 +58,11 @@ def commit(session: Session, *, force: bool = False, replace_all: bool = False) 
     findings = staged.new_findings()
     if not say_findings(session, findings):
         if not forced:
-            way = "use `commit force`" if session.options.interactive else "give the command again with -F: `crm -F configure ...`"
+            way = (
+                "use `commit force`"
+                if session.options.interactive
+                else "give the command again with -F: `crm -F configure ...`"
+            )
             session.error(f"nothing was committed; correct what is said above, or {way}")
             return 1
         session.info("commit forced")
@@ -97,8 +108,12 @@ def _diff(session: Session, words: list[str]) -> int:
 
 def staged_difference(session: Session) -> str:
     staged = session.staged
-    how = Rendering(hidden=staged.rendering(hide=HIDDEN_DEFAULT).hidden, nodes=staged.node_names(), checked=False, masks_urls=True)
-    before = [line for each in listed(objects(staged.original.configuration)) for line in render(each, how).splitlines()]
+    how = Rendering(
+        hidden=staged.rendering(hide=HIDDEN_DEFAULT).hidden, nodes=staged.node_names(), checked=False, masks_urls=True
+    )
+    before = [
+        line for each in listed(objects(staged.original.configuration)) for line in render(each, how).splitlines()
+    ]
     after = [line for each in staged.objects() for line in render(each, how).splitlines()]
     lines = difflib.unified_diff(before, after, "in the cluster", "staged", lineterm="", n=1)
     return "".join(f"{line}\n" for line in lines)
@@ -124,9 +139,6 @@ def _refresh(session: Session, words: list[str]) -> int:
             return 1
     session.staged.refresh()
     return 0
-
-
-# ---- schema ---------------------------------------------------------------------------------------------------------
 
 
 def _schema(session: Session, words: list[str]) -> int:
@@ -155,9 +167,6 @@ def _upgrade(session: Session, words: list[str]) -> int:
     return 0
 
 
-# ---- properties and agents ------------------------------------------------------------------------------------------
-
-
 def _get_property(session: Session, words: list[str]) -> int:
     as_truth = bool(words) and words[0] in ("-t", "--true")
     names = words[1:] if as_truth else words
@@ -166,7 +175,11 @@ def _get_property(session: Session, words: list[str]) -> int:
             session.say(name)
         return 0
     for name in names:
-        pair = session.staged.configuration.find(f"crm_config/cluster_property_set/nvpair[@name='{name}']") if "'" not in name else None
+        pair = (
+            session.staged.configuration.find(f"crm_config/cluster_property_set/nvpair[@name='{name}']")
+            if "'" not in name
+            else None
+        )
         value = pair.get("value") if pair is not None else None
         if value is None:
             value = CLUSTER[name].default if name in CLUSTER else default_of(name)
@@ -186,8 +199,10 @@ def _validate_all(session: Session, words: list[str]) -> int:
         raise session.usage("validate-all RESOURCE")
     found = find(session.staged.configuration, words[0])
     if found is None or found.element.tag != "primitive":
-        raise LanguageError(f"validate-all: there is no primitive {words[0]}"
-                            + did_you_mean(words[0], [e.id for e in session.staged.objects() if e.keyword == "primitive"]))  # fmt: skip
+        raise LanguageError(
+            f"validate-all: there is no primitive {words[0]}"
+            + did_you_mean(words[0], [e.id for e in session.staged.objects() if e.keyword == "primitive"])
+        )
     element = found.element
     if element.get("template") is not None:
         template = find(session.staged.configuration, element.get("template") or "")
@@ -204,9 +219,13 @@ def _validate_all(session: Session, words: list[str]) -> int:
     from ...commands import agent_actions
 
     call = agent_actions.AgentCall(
-        action="validate", standard=element.get("class") or "", provider=element.get("provider"),
-        agent=element.get("type") or "", resource=found.id, parameters=given,
-    )  # fmt: skip
+        action="validate",
+        standard=element.get("class") or "",
+        provider=element.get("provider"),
+        agent=element.get("type") or "",
+        resource=found.id,
+        parameters=given,
+    )
     result = agent_actions.run(call, session.call.environ, timeout_s=20)
     session.call.out.write(result.output)
     session.call.err.write(result.errors)
@@ -228,25 +247,70 @@ def _rsctest(session: Session, words: list[str]) -> int:
 
 
 COMMANDS = (
-    Command(name="commit", usage="[force] [replace]", summary="Check the staged changes and send them to the cluster",
-            example="configure commit", run=_commit, complete=completions.words("force", "replace")),
+    Command(
+        name="commit",
+        usage="[force] [replace]",
+        summary="Check the staged changes and send them to the cluster",
+        example="configure commit",
+        run=_commit,
+        complete=completions.words("force", "replace"),
+    ),
     Command(name="verify", summary="Check the staged configuration", example="configure verify", run=_verify),
     Command(name="diff", summary="Show the staged changes", example="configure diff", run=_diff, aliases=("changes",)),
-    Command(name="ptest", usage="[nograph] [scores] [utilization] [actions]", aliases=("simulate",),
-            summary="Show what the cluster would do with the staged configuration", example="configure ptest",
-            run=_ptest, complete=completions.words("scores", "utilization", "actions", "nograph")),
-    Command(name="refresh", summary="Drop the staged changes and read the configuration anew", example="configure refresh",
-            run=_refresh),
-    Command(name="schema", usage="[SCHEMA]", summary="Show or choose the schema", example="configure schema", run=_schema,
-            complete=completions.first(completions.words(*SCHEMAS))),
-    Command(name="upgrade", usage="[force]", summary="Bring the configuration to today's schema",
-            example="configure upgrade force", run=_upgrade),
-    Command(name="get-property", usage="[-t|--true] NAME [NAME ...]", summary="Show an option of the cluster",
-            example="configure get-property stonith-enabled", run=_get_property, older=("get_property",),
-            complete=completions.words(*CLUSTER)),
-    Command(name="validate-all", usage="RESOURCE", summary="Let the agent check a resource's parameters",
-            example="configure validate-all vip", run=_validate_all, older=("validate_all",),
-            complete=completions.first(completions.primitives)),
-    Command(name="rsctest", usage="RESOURCE [RESOURCE ...]", summary="Try resources past the cluster",
-            example="configure rsctest vip", run=_rsctest, complete=completions.primitives),
-)  # fmt: skip
+    Command(
+        name="ptest",
+        usage="[nograph] [scores] [utilization] [actions]",
+        aliases=("simulate",),
+        summary="Show what the cluster would do with the staged configuration",
+        example="configure ptest",
+        run=_ptest,
+        complete=completions.words("scores", "utilization", "actions", "nograph"),
+    ),
+    Command(
+        name="refresh",
+        summary="Drop the staged changes and read the configuration anew",
+        example="configure refresh",
+        run=_refresh,
+    ),
+    Command(
+        name="schema",
+        usage="[SCHEMA]",
+        summary="Show or choose the schema",
+        example="configure schema",
+        run=_schema,
+        complete=completions.first(completions.words(*SCHEMAS)),
+    ),
+    Command(
+        name="upgrade",
+        usage="[force]",
+        summary="Bring the configuration to today's schema",
+        example="configure upgrade force",
+        run=_upgrade,
+    ),
+    Command(
+        name="get-property",
+        usage="[-t|--true] NAME [NAME ...]",
+        summary="Show an option of the cluster",
+        example="configure get-property stonith-enabled",
+        run=_get_property,
+        older=("get_property",),
+        complete=completions.words(*CLUSTER),
+    ),
+    Command(
+        name="validate-all",
+        usage="RESOURCE",
+        summary="Let the agent check a resource's parameters",
+        example="configure validate-all vip",
+        run=_validate_all,
+        older=("validate_all",),
+        complete=completions.first(completions.primitives),
+    ),
+    Command(
+        name="rsctest",
+        usage="RESOURCE [RESOURCE ...]",
+        summary="Try resources past the cluster",
+        example="configure rsctest vip",
+        run=_rsctest,
+        complete=completions.primitives,
+    ),
+)

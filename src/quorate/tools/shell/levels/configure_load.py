@@ -81,8 +81,10 @@ def ordered_lines(session: Session, text: str) -> list[LoadedLine]:
             keyword = keyword_of(words[0]) if words else None
             if keyword is None:
                 known = [*_ORDER, "xml"]
-                raise LanguageError(f"{words[0] if words else ''!r} begins no object of a configuration"
-                                    + did_you_mean(words[0] if words else "", known))  # fmt: skip
+                raise LanguageError(
+                    f"{words[0] if words else ''!r} begins no object of a configuration"
+                    + did_you_mean(words[0] if words else "", known)
+                )
         except LanguageError as error:
             raise LanguageError(f"line {line.number}: {error}") from None
         if keyword == "xml":
@@ -115,7 +117,11 @@ def named_objects(lines: list[LoadedLine]) -> set[tuple[str, str]]:
         elif line.words[0] == "xml":
             named.add((keyword, id_of(parse_xml(" ".join(line.words[1:])))))
         elif keyword == "node":
-            name = words[1] if len(words) > 1 and (words[0].endswith(":") or words[0].startswith("$id=")) else (words or [""])[0]
+            name = (
+                words[1]
+                if len(words) > 1 and (words[0].endswith(":") or words[0].startswith("$id="))
+                else (words or [""])[0]
+            )
             named.add((keyword, name.partition(":")[0]))
         elif keyword in ("property", "rsc_defaults", "op_defaults"):
             default = {"property": "cib-bootstrap-options", "rsc_defaults": "rsc-options", "op_defaults": "op-options"}
@@ -156,9 +162,6 @@ def _check_resources(session: Session, keyword: str, element: Element) -> None:
         if name is not None and not named(session.staged.cib, name):
             known = [o.id for o in session.staged.objects() if o.element.tag in RESOURCE_TAGS]
             raise LanguageError(f"{element.get('id')}: there is no resource {name}{did_you_mean(name, known)}")
-
-
-# ---- XML ------------------------------------------------------------------------------------------------------------
 
 
 def from_xml(session: Session, text: str, method: str) -> set[str]:
@@ -227,9 +230,6 @@ def _drop_others(configuration: Element, named: set[tuple[str, str]]) -> None:
         parent.remove(each.element)
 
 
-# ---- the command ----------------------------------------------------------------------------------------------------
-
-
 def load(session: Session, method: str, text: str, *, xml: bool) -> None:
     """All or nothing, into the staged configuration."""
     was_auto = failover_time.is_auto(session.staged.cib)
@@ -278,7 +278,12 @@ def _load(session: Session, words: list[str]) -> int:
 
 
 COMMANDS = (
-    Command(name="load", usage="[xml] replace|update|push FILE|URL|-", summary="Load a configuration from a file",
-            example="configure load update web.crm", run=_load,
-            complete=completions.first(completions.words("xml", *METHODS))),
-)  # fmt: skip
+    Command(
+        name="load",
+        usage="[xml] replace|update|push FILE|URL|-",
+        summary="Load a configuration from a file",
+        example="configure load update web.crm",
+        run=_load,
+        complete=completions.first(completions.words("xml", *METHODS)),
+    ),
+)

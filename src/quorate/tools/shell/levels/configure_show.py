@@ -20,7 +20,6 @@ from ..session import Session
 from ..structure import delete, refers_to, require, suggestion
 from . import Command, configure_load
 
-# ---- selection -------------------------------------------------------------------------------------------------------
 # Which objects a command is about: ids, patterns, `type:`, `tag:`, `related:`, `changed`, joined by `and` and `or`.
 
 
@@ -88,7 +87,9 @@ def _term(staged: StagedCib, everything: list[Object], term: str) -> list[Object
         return [each for each in everything if each.id in names]
     if colon and word == "related":
         return _related(everything, rest)
-    exact = [each for each in everything if each.id == term or (each.keyword == "node" and each.element.get("id") == term)]
+    exact = [
+        each for each in everything if each.id == term or (each.keyword == "node" and each.element.get("id") == term)
+    ]
     if exact:
         return exact
     return [each for each in everything if fnmatch.fnmatchcase(each.id, term)] if any(c in term for c in "*?[") else []
@@ -124,9 +125,6 @@ def _require_all(staged: StagedCib, selection: Selection) -> None:
         raise LanguageError(f"there is no object {name}{suggestion(staged.configuration, name)}")
 
 
-# ---- what is shown ---------------------------------------------------------------------------------------------------
-
-
 _ALWAYS_SHOWN = ("crm_config", "nodes", "resources", "constraints")
 EDITOR_DEFAULT = "vi"
 
@@ -151,9 +149,6 @@ def chosen_ids(session: Session, names: list[str]) -> list[str]:
         _require_all(session.staged, selection)
         found += [each.id for each in selection.objects]
     return found
-
-
-# ---- show and save ---------------------------------------------------------------------------------------------------
 
 
 def _show(session: Session, words: list[str]) -> int:
@@ -226,9 +221,6 @@ def _save(session: Session, words: list[str]) -> int:
     return 0
 
 
-# ---- edit and filter -------------------------------------------------------------------------------------------------
-
-
 def _text_to_change(session: Session, selection: Selection, *, single_line: bool) -> str:
     from ..language.render import render
 
@@ -262,9 +254,16 @@ def _filter(session: Session, words: list[str]) -> int:
     _require_all(session.staged, selection)
     before = _text_to_change(session, selection, single_line=True)
     done = subprocess.run(
-        words[0], shell=True, input=before, capture_output=True, text=True, errors="strict", cwd=session.call.cwd, check=False,
+        words[0],
+        shell=True,
+        input=before,
+        capture_output=True,
+        text=True,
+        errors="strict",
+        cwd=session.call.cwd,
+        check=False,
         env={**os.environ, **session.call.environ},
-    )  # fmt: skip
+    )
     if done.stderr:
         session.call.err.write(done.stderr)
     if done.returncode != 0:
@@ -281,8 +280,11 @@ def _edit(session: Session, words: list[str]) -> int:
         return session.error("edit needs a terminal; use filter in scripts")
     selection = _select(session.staged, words, hide=())
     _require_all(session.staged, selection)
-    text = before = _text_to_change(session, selection, single_line=False) if selection.xml else (
-        session.staged.text(selection.objects, hide=(), plain=True) + "\n")  # fmt: skip
+    text = before = (
+        _text_to_change(session, selection, single_line=False)
+        if selection.xml
+        else (session.staged.text(selection.objects, hide=(), plain=True) + "\n")
+    )
     while True:
         text = _run_editor(session, text, ".xml" if selection.xml else ".crm")
         if text == before:
@@ -299,7 +301,9 @@ def _edit(session: Session, words: list[str]) -> int:
 
 def _run_editor(session: Session, text: str, suffix: str) -> str:
     environ = session.call.environ
-    editor = session.options.settings.get("core.editor") or environ.get("VISUAL") or environ.get("EDITOR") or EDITOR_DEFAULT
+    editor = (
+        session.options.settings.get("core.editor") or environ.get("VISUAL") or environ.get("EDITOR") or EDITOR_DEFAULT
+    )
     with tempfile.NamedTemporaryFile("w", suffix=suffix, prefix="crm-", delete=False, encoding="utf-8") as file:
         file.write(text)
     try:
@@ -312,13 +316,35 @@ def _run_editor(session: Session, text: str, suffix: str) -> str:
 
 
 COMMANDS = (
-    Command(name="show", usage="[xml] [ID|PATTERN|type:KIND|tag:TAG|related:OBJECT|changed|obscure:PATTERN ...]",
-            summary="Show the configuration, or some objects of it", example="configure show type:primitive",
-            run=_show, complete=completions.shown),
-    Command(name="save", usage="[xml] [ID ...] FILE|-", summary="Write the configuration to a file",
-            example="configure save /root/cluster.crm", run=_save, complete=completions.shown),
-    Command(name="edit", usage="[xml] [ID ...|changed]", summary="Change objects in an editor",
-            example="configure edit vip", run=_edit, complete=completions.shown),
-    Command(name="filter", usage="PROGRAM [xml] [ID ...|changed]", summary="Send objects through a program",
-            example="configure filter 'sed s/10s/20s/' vip", run=_filter),
-)  # fmt: skip
+    Command(
+        name="show",
+        usage="[xml] [ID|PATTERN|type:KIND|tag:TAG|related:OBJECT|changed|obscure:PATTERN ...]",
+        summary="Show the configuration, or some objects of it",
+        example="configure show type:primitive",
+        run=_show,
+        complete=completions.shown,
+    ),
+    Command(
+        name="save",
+        usage="[xml] [ID ...] FILE|-",
+        summary="Write the configuration to a file",
+        example="configure save /root/cluster.crm",
+        run=_save,
+        complete=completions.shown,
+    ),
+    Command(
+        name="edit",
+        usage="[xml] [ID ...|changed]",
+        summary="Change objects in an editor",
+        example="configure edit vip",
+        run=_edit,
+        complete=completions.shown,
+    ),
+    Command(
+        name="filter",
+        usage="PROGRAM [xml] [ID ...|changed]",
+        summary="Send objects through a program",
+        example="configure filter 'sed s/10s/20s/' vip",
+        run=_filter,
+    ),
+)

@@ -13,7 +13,11 @@ from ..structure import did_you_mean
 from . import Command, Level
 
 CONFIGURATION = "/etc/corosync/corosync.conf"
-_VIEWS = {"ring": ("corosync-cfgtool", "-s"), "quorum": ("corosync-quorumtool", "-s"), "nodes": ("corosync-quorumtool", "-l")}
+_VIEWS = {
+    "ring": ("corosync-cfgtool", "-s"),
+    "quorum": ("corosync-quorumtool", "-s"),
+    "nodes": ("corosync-quorumtool", "-l"),
+}
 
 
 def _embedded(session: Session) -> bool:
@@ -24,7 +28,9 @@ def _embedded(session: Session) -> bool:
 def _status(session: Session, words: list[str]) -> int:
     view = words[0] if words else "ring"
     if len(words) > 1 or view not in _VIEWS:
-        raise LanguageError(f"there is no view {view}{did_you_mean(view, _VIEWS)}", remedy="one of " + ", ".join(_VIEWS))
+        raise LanguageError(
+            f"there is no view {view}{did_you_mean(view, _VIEWS)}", remedy="one of " + ", ".join(_VIEWS)
+        )
     return session.run(*_VIEWS[view])
 
 
@@ -36,7 +42,9 @@ def _get(session: Session, words: list[str]) -> int:
 
 def _show(session: Session, words: list[str]) -> int:
     if _embedded(session):
-        return session.error("the engine of this node is the embedded one, which has no corosync.conf; see quorate.toml")
+        return session.error(
+            "the engine of this node is the embedded one, which has no corosync.conf; see quorate.toml"
+        )
     session.say(session.call.read_file(CONFIGURATION).decode(errors="replace").rstrip())
     return 0
 
@@ -51,10 +59,22 @@ LEVEL = Level(
     name="corosync",
     summary="The group layer in Corosync's words",
     commands=(
-        Command(name="status", usage="[ring|quorum|nodes]", summary="Links, quorum or members", example="corosync status quorum",
-                run=_status, complete=completions.first(completions.words(*_VIEWS))),
-        Command(name="get", usage="KEY", summary="A value of the run time's map", example="corosync get totem.token", run=_get),
+        Command(
+            name="status",
+            usage="[ring|quorum|nodes]",
+            summary="Links, quorum or members",
+            example="corosync status quorum",
+            run=_status,
+            complete=completions.first(completions.words(*_VIEWS)),
+        ),
+        Command(
+            name="get",
+            usage="KEY",
+            summary="A value of the run time's map",
+            example="corosync get totem.token",
+            run=_get,
+        ),
         Command(name="show", summary="Corosync's configuration file", example="corosync show", run=_show),
         Command(name="reload", summary="Let Corosync read its file again", example="corosync reload", run=_reload),
     ),
-)  # fmt: skip
+)

@@ -48,9 +48,6 @@ class Happening(msgspec.Struct, frozen=True, order=True):
         return f"{when}  {self.node:<12} {self.what}"
 
 
-# ---- the time line --------------------------------------------------------------------------------------------------
-
-
 def operations(cib: Cib) -> Iterator[Happening]:
     """Operations of all nodes, from the status section."""
     for state in cib.root.iterfind("status/node_state"):
@@ -67,7 +64,9 @@ def operations(cib: Cib) -> Iterator[Happening]:
                 mark = "" if code == wanted else "  UNEXPECTED"
                 reason = f" ({op.get('exit-reason')})" if op.get("exit-reason") else ""
                 said = _WORDS.get(code, f"failed with {code}")
-                yield Happening(int(at), state.get("uname") or "", f"{task} of {name}{every}: {said}{reason}{mark}", name)
+                yield Happening(
+                    int(at), state.get("uname") or "", f"{task} of {name}{every}: {said}{reason}{mark}", name
+                )
 
 
 def _fencing(session: Session) -> Iterator[Happening]:
@@ -142,7 +141,9 @@ def takeover_lines(record: protocol.FenceRecord, starts: Iterable[tuple[int, str
     lines = [
         Happening(began, record.target, f"lost or condemned: {record.cause}").line(),
         Happening(began, record.target, f"+{0:>3} s  {record.action} asked of {record.executor or 'nobody'}").line(),
-        Happening(ended, record.target, f"+{ended - began:>3} s  the power is off ({by}); no access from here on").line(),
+        Happening(
+            ended, record.target, f"+{ended - began:>3} s  the power is off ({by}); no access from here on"
+        ).line(),
     ]
     for at, resource, node, address in following:
         lines.append(Happening(at, node, f"+{at - began:>3} s  {resource} started").line())
@@ -153,9 +154,6 @@ def takeover_lines(record: protocol.FenceRecord, starts: Iterable[tuple[int, str
 
 def _failures(session: Session, words: list[str]) -> int:
     return session.run("crm_mon", "-1", "-f", "--include=none,failures,failcounts,fencing")
-
-
-# ---- transitions ----------------------------------------------------------------------------------------------------
 
 
 def _directory(session: Session) -> str:
@@ -235,18 +233,54 @@ LEVEL = Level(
     name="history",
     summary="What happened on all nodes, and what was decided",
     commands=(
-        Command(name="timeline", usage="[NODE|RESOURCE ...]", summary="Operations and fencing of all nodes in order of time",
-                example="history timeline vip", run=_timeline, complete=_both, aliases=("events",),
-                details="Made of the replicated status: the last operation of each kind on each node, and the fencing history."),
-        Command(name="takeovers", usage="[NODE]", summary="Each takeover step by step: lost, reset, power off, started, neighbours told",
-                example="history takeovers", run=_takeovers, complete=completions.nodes,
-                details="To the second; the DC's log has one line for each (`Takeover from NODE`) with milliseconds."),
-        Command(name="failures", summary="Failed operations and fencing, with counts", example="history failures", run=_failures),
-        Command(name="transitions", usage="[HOW-MANY]", summary="What this node has decided, the newest last",
-                example="history transitions 5", run=_transitions, aliases=("peinputs",)),
-        Command(name="transition", usage="[NUMBER]", summary="A decision again: what was to be done, and why", run=_transition,
-                example="history transition 12", complete=_numbers),
-        Command(name="diff", usage="NUMBER NUMBER", summary="The difference between what two decisions were made of",
-                example="history diff 11 12", run=_diff, complete=_numbers),
+        Command(
+            name="timeline",
+            usage="[NODE|RESOURCE ...]",
+            summary="Operations and fencing of all nodes in order of time",
+            example="history timeline vip",
+            run=_timeline,
+            complete=_both,
+            aliases=("events",),
+            details="Made of the replicated status: the last operation of each kind on each node, and the fencing history.",
+        ),
+        Command(
+            name="takeovers",
+            usage="[NODE]",
+            summary="Each takeover step by step: lost, reset, power off, started, neighbours told",
+            example="history takeovers",
+            run=_takeovers,
+            complete=completions.nodes,
+            details="To the second; the DC's log has one line for each (`Takeover from NODE`) with milliseconds.",
+        ),
+        Command(
+            name="failures",
+            summary="Failed operations and fencing, with counts",
+            example="history failures",
+            run=_failures,
+        ),
+        Command(
+            name="transitions",
+            usage="[HOW-MANY]",
+            summary="What this node has decided, the newest last",
+            example="history transitions 5",
+            run=_transitions,
+            aliases=("peinputs",),
+        ),
+        Command(
+            name="transition",
+            usage="[NUMBER]",
+            summary="A decision again: what was to be done, and why",
+            run=_transition,
+            example="history transition 12",
+            complete=_numbers,
+        ),
+        Command(
+            name="diff",
+            usage="NUMBER NUMBER",
+            summary="The difference between what two decisions were made of",
+            example="history diff 11 12",
+            run=_diff,
+            complete=_numbers,
+        ),
     ),
-)  # fmt: skip
+)

@@ -14,8 +14,15 @@ from ..session import Session
 from . import Command, Level
 from .resource import resource
 
-_ACTIONS = {"start": "force-start", "stop": "force-stop", "monitor": "force-check", "status": "force-check",
-            "promote": "force-promote", "demote": "force-demote", "validate-all": "validate"}  # fmt: skip
+_ACTIONS = {
+    "start": "force-start",
+    "stop": "force-stop",
+    "monitor": "force-check",
+    "status": "force-check",
+    "promote": "force-promote",
+    "demote": "force-demote",
+    "validate-all": "validate",
+}
 
 
 def _switch(value: str) -> Callable[[Session, list[str]], int]:
@@ -65,12 +72,29 @@ LEVEL = Level(
     name="maintenance",
     summary="Leave the cluster or a resource alone; run an agent by hand",
     commands=(
-        Command(name="on", usage="[RESOURCE]", summary="The cluster leaves everything, or the resource, alone",
-                example="maintenance on", run=_switch("true"), complete=_RESOURCE),
-        Command(name="off", usage="[RESOURCE]", summary="The cluster takes over again", example="maintenance off web",
-                run=_switch("false"), complete=_RESOURCE),
-        Command(name="action", usage="RESOURCE ACTION", summary="Run the agent on this node, past the cluster",
-                example="maintenance action web monitor", run=_action,
-                complete=completions.sequence(completions.resources, completions.words(*_ACTIONS))),
+        Command(
+            name="on",
+            usage="[RESOURCE]",
+            summary="The cluster leaves everything, or the resource, alone",
+            example="maintenance on",
+            run=_switch("true"),
+            complete=_RESOURCE,
+        ),
+        Command(
+            name="off",
+            usage="[RESOURCE]",
+            summary="The cluster takes over again",
+            example="maintenance off web",
+            run=_switch("false"),
+            complete=_RESOURCE,
+        ),
+        Command(
+            name="action",
+            usage="RESOURCE ACTION",
+            summary="Run the agent on this node, past the cluster",
+            example="maintenance action web monitor",
+            run=_action,
+            complete=completions.sequence(completions.resources, completions.words(*_ACTIONS)),
+        ),
     ),
-)  # fmt: skip
+)

@@ -40,9 +40,6 @@ def _element(session: Session, name: str) -> Element:
     raise LanguageError(f"{name} is no node of the cluster{did_you_mean(name, [*map(_name, found), *remote])}")
 
 
-# ---- standby and maintenance ----------------------------------------------------------------------------------------
-
-
 def _nodes_and_lifetime(session: Session, words: list[str]) -> tuple[list[str], str]:
     rest = [word for word in words if word != "--all"]
     lifetime = "forever"
@@ -114,9 +111,6 @@ def _ready(session: Session, words: list[str]) -> int:
     return _set_on_all(session, [name], "nodes", "maintenance", "off")
 
 
-# ---- attributes -----------------------------------------------------------------------------------------------------
-
-
 def _attributes(what: str, *options: str) -> Callable[[Session, list[str]], int]:
     def run(session: Session, words: list[str]) -> int:
         if len(words) < 3 or words[1] not in ("show", "set", "delete") or (words[1] == "set") != (len(words) == 4):
@@ -129,9 +123,6 @@ def _attributes(what: str, *options: str) -> Callable[[Session, list[str]], int]
         return code
 
     return run
-
-
-# ---- looking --------------------------------------------------------------------------------------------------------
 
 
 def _show(session: Session, words: list[str]) -> int:
@@ -153,9 +144,6 @@ def _server(session: Session, words: list[str]) -> int:
         if not words or _name(element) in words:
             session.tell(_name(element))
     return 0
-
-
-# ---- fencing and removal --------------------------------------------------------------------------------------------
 
 
 def _fence(session: Session, words: list[str]) -> int:
@@ -189,9 +177,13 @@ def _delete(session: Session, words: list[str]) -> int:
         arguments = ["--remove", name, *(["--force"] if session.options.force else [])]
         return session.run("crm_node", *arguments)
     if not session.options.force:
-        told = f"whether {name} is gone only a running cluster knows; to delete it all the same: crm -F node delete {name}"
+        told = (
+            f"whether {name} is gone only a running cluster knows; to delete it all the same: crm -F node delete {name}"
+        )
         raise CommandFailed(Exit.DISCONNECT, told)
-    session.backend.change("delete", section="nodes", xml=etree.tostring(etree.Element("node", id=element.get("id") or "")))
+    session.backend.change(
+        "delete", section="nodes", xml=etree.tostring(etree.Element("node", id=element.get("id") or ""))
+    )
     session.info(f"{name} is deleted from the configuration")
     session.drop_staged()
     return 0
@@ -204,29 +196,97 @@ LEVEL = Level(
     name="node",
     summary="Nodes: standby, maintenance, fencing, attributes",
     commands=(
-        Command(name="show", usage="[NODE]", summary="Nodes and their attributes", example="node show node1", run=_show,
-                complete=_NODE, older=("list",)),
-        Command(name="standby", usage="[NODE ...|--all] [reboot|forever]", summary="Move all resources off a node",
-                example="node standby node1", run=_standby, complete=completions.nodes),
-        Command(name="online", usage="[NODE ...|--all]", summary="Let a node take resources again",
-                example="node online node1", run=_online, complete=completions.nodes),
-        Command(name="maintenance", usage="[NODE]", summary="Leave a node's resources alone", run=_maintenance,
-                example="node maintenance node1", complete=_NODE),
-        Command(name="ready", usage="[NODE]", summary="End a node's maintenance", example="node ready node1", run=_ready,
-                complete=_NODE),
-        Command(name="attribute", usage="NODE show|set|delete NAME [VALUE]", summary="Permanent attributes",
-                example="node attribute node1 set rack a", run=_attributes("attribute", "-t", "nodes"), complete=_ACTIONS),
-        Command(name="utilization", usage="NODE show|set|delete NAME [VALUE]", summary="What a node has to offer",
-                example="node utilization node1 set memory 16384", run=_attributes("utilization", "-z", "-t", "nodes"),
-                complete=_ACTIONS),
-        Command(name="status-attr", usage="NODE show|set|delete NAME [VALUE]", summary="Attributes until the next start",
-                example="node status-attr node1 show pingd", run=_attributes("status-attr", "-t", "status"), complete=_ACTIONS),
-        Command(name="server", usage="[NODE ...]", summary="Names of the nodes", example="node server", run=_server,
-                complete=completions.nodes),
-        Command(name="fence", usage="NODE", summary="Fence a node", example="node fence node3", run=_fence, complete=_NODE),
-        Command(name="clearstate", usage="NODE", summary="Say that a node is certainly off", run=_clearstate,
-                example="node clearstate node3", complete=_NODE),
-        Command(name="delete", usage="NODE", summary="Delete a node from the cluster", example="node delete node3",
-                run=_delete, complete=_NODE),
+        Command(
+            name="show",
+            usage="[NODE]",
+            summary="Nodes and their attributes",
+            example="node show node1",
+            run=_show,
+            complete=_NODE,
+            older=("list",),
+        ),
+        Command(
+            name="standby",
+            usage="[NODE ...|--all] [reboot|forever]",
+            summary="Move all resources off a node",
+            example="node standby node1",
+            run=_standby,
+            complete=completions.nodes,
+        ),
+        Command(
+            name="online",
+            usage="[NODE ...|--all]",
+            summary="Let a node take resources again",
+            example="node online node1",
+            run=_online,
+            complete=completions.nodes,
+        ),
+        Command(
+            name="maintenance",
+            usage="[NODE]",
+            summary="Leave a node's resources alone",
+            run=_maintenance,
+            example="node maintenance node1",
+            complete=_NODE,
+        ),
+        Command(
+            name="ready",
+            usage="[NODE]",
+            summary="End a node's maintenance",
+            example="node ready node1",
+            run=_ready,
+            complete=_NODE,
+        ),
+        Command(
+            name="attribute",
+            usage="NODE show|set|delete NAME [VALUE]",
+            summary="Permanent attributes",
+            example="node attribute node1 set rack a",
+            run=_attributes("attribute", "-t", "nodes"),
+            complete=_ACTIONS,
+        ),
+        Command(
+            name="utilization",
+            usage="NODE show|set|delete NAME [VALUE]",
+            summary="What a node has to offer",
+            example="node utilization node1 set memory 16384",
+            run=_attributes("utilization", "-z", "-t", "nodes"),
+            complete=_ACTIONS,
+        ),
+        Command(
+            name="status-attr",
+            usage="NODE show|set|delete NAME [VALUE]",
+            summary="Attributes until the next start",
+            example="node status-attr node1 show pingd",
+            run=_attributes("status-attr", "-t", "status"),
+            complete=_ACTIONS,
+        ),
+        Command(
+            name="server",
+            usage="[NODE ...]",
+            summary="Names of the nodes",
+            example="node server",
+            run=_server,
+            complete=completions.nodes,
+        ),
+        Command(
+            name="fence", usage="NODE", summary="Fence a node", example="node fence node3", run=_fence, complete=_NODE
+        ),
+        Command(
+            name="clearstate",
+            usage="NODE",
+            summary="Say that a node is certainly off",
+            run=_clearstate,
+            example="node clearstate node3",
+            complete=_NODE,
+        ),
+        Command(
+            name="delete",
+            usage="NODE",
+            summary="Delete a node from the cluster",
+            example="node delete node3",
+            run=_delete,
+            complete=_NODE,
+        ),
     ),
-)  # fmt: skip
+)

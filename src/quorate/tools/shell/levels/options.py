@@ -47,7 +47,9 @@ def _display(session: Session, value: str) -> None:
     session.options.display = value
 
 
-def _option(text: str, values: tuple[str, ...], pair: tuple[Callable[[Session], str], Callable[[Session, str], None]]) -> _Option:
+def _option(
+    text: str, values: tuple[str, ...], pair: tuple[Callable[[Session], str], Callable[[Session, str], None]]
+) -> _Option:
     return _Option(text=text, values=values, get=pair[0], set=pair[1])
 
 
@@ -63,7 +65,9 @@ OPTIONS = {
 
 def _require(name: str) -> _Option:
     if name not in OPTIONS:
-        raise LanguageError(f"there is no option {name}{did_you_mean(name, OPTIONS)}", remedy="one of " + ", ".join(OPTIONS))
+        raise LanguageError(
+            f"there is no option {name}{did_you_mean(name, OPTIONS)}", remedy="one of " + ", ".join(OPTIONS)
+        )
     return OPTIONS[name]
 
 
@@ -95,9 +99,21 @@ LEVEL = Level(
     name="options",
     summary="How this shell behaves",
     commands=(
-        Command(name="show", usage="[NAME ...]", summary="Options and their values", example="options show", run=_show,
-                complete=lambda session, words: OPTIONS),
-        Command(name="set", usage="NAME VALUE", summary="Change an option until the shell ends", example="options set wait yes",
-                run=_set, complete=_complete),
+        Command(
+            name="show",
+            usage="[NAME ...]",
+            summary="Options and their values",
+            example="options show",
+            run=_show,
+            complete=lambda session, words: OPTIONS,
+        ),
+        Command(
+            name="set",
+            usage="NAME VALUE",
+            summary="Change an option until the shell ends",
+            example="options set wait yes",
+            run=_set,
+            complete=_complete,
+        ),
     ),
-)  # fmt: skip
+)

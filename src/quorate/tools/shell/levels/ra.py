@@ -40,7 +40,9 @@ def _class(word: str) -> str:
     if word in ("upstart", "nagios", "heartbeat"):
         raise LanguageError(f"the class {word} is not supported here", remedy="today's are " + ", ".join(CLASSES))
     if word not in CLASSES:
-        raise LanguageError(f"there is no class {word}{did_you_mean(word, CLASSES)}", remedy="one of " + ", ".join(CLASSES))
+        raise LanguageError(
+            f"there is no class {word}{did_you_mean(word, CLASSES)}", remedy="one of " + ", ".join(CLASSES)
+        )
     return word
 
 
@@ -51,7 +53,9 @@ def _list(session: Session, words: list[str]) -> int:
     provider = words[1] if len(words) == 2 else None
     if provider is not None and standard == "ocf" and provider not in agents.providers(environ):
         known = agents.providers(environ)
-        raise LanguageError(f"there is no provider {provider}{did_you_mean(provider, known)}", remedy="one of " + ", ".join(known))
+        raise LanguageError(
+            f"there is no provider {provider}{did_you_mean(provider, known)}", remedy="one of " + ", ".join(known)
+        )
     if standard == "systemd" and standard not in agents.standards():
         return session.error("systemd does not run on this machine, so there are no units to list")
     found = agents.agents(environ, standard, provider)
@@ -72,12 +76,11 @@ def _providers(session: Session, words: list[str]) -> int:
         raise LanguageError(f"agents of the class {words[1]} have no providers")
     found = agents.providers(session.call.environ, words[0])
     if not found:
-        raise LanguageError(f"there is no agent {words[0]}{did_you_mean(words[0], agents.agents(session.call.environ, 'ocf'))}")
+        raise LanguageError(
+            f"there is no agent {words[0]}{did_you_mean(words[0], agents.agents(session.call.environ, 'ocf'))}"
+        )
     session.say(" ".join(found))
     return 0
-
-
-# ---- what an agent says about itself --------------------------------------------------------------------------------
 
 
 def _spec(session: Session, words: list[str], usage: str) -> str:
@@ -170,9 +173,6 @@ def _meta(session: Session, words: list[str]) -> int:
     return 0
 
 
-# ---- parameters -----------------------------------------------------------------------------------------------------
-
-
 def _validate(session: Session, words: list[str]) -> int:
     """Against the metadata first: what the agent does not know is named; then the agent itself is asked."""
     if not words:
@@ -185,7 +185,9 @@ def _validate(session: Session, words: list[str]) -> int:
         if not equals:
             raise LanguageError(f"{word} is no parameter", remedy="write NAME=VALUE")
         if known.parameter(name) is None:
-            raise LanguageError(f"{spec} has no parameter {name}{did_you_mean(name, [p.name for p in known.parameters])}")
+            raise LanguageError(
+                f"{spec} has no parameter {name}{did_you_mean(name, [p.name for p in known.parameters])}"
+            )
         given[name] = value
     missing = [p.name for p in known.parameters if p.required and p.default is None and p.name not in given]
     if missing:
@@ -205,8 +207,12 @@ def _ask_agent(session: Session, spec: str, given: dict[str, str]) -> int:
     result = agent_actions.run(call, session.call.environ, timeout_s=VALIDATION_SECONDS)
     if result.code:
         said = (result.errors or result.output).strip().splitlines()
-        reason = next((line.partition("ocf-exit-reason:")[2] for line in reversed(said) if "ocf-exit-reason:" in line), "")
-        return session.error(f"{spec} refuses these parameters: {reason or (said[-1] if said else f'exit code {result.code}')}")
+        reason = next(
+            (line.partition("ocf-exit-reason:")[2] for line in reversed(said) if "ocf-exit-reason:" in line), ""
+        )
+        return session.error(
+            f"{spec} refuses these parameters: {reason or (said[-1] if said else f'exit code {result.code}')}"
+        )
     session.say("the parameters are valid on this node")
     return 0
 
@@ -233,16 +239,48 @@ LEVEL = Level(
     name="ra",
     summary="Agents: lists, descriptions, validation",
     commands=(
-        Command(name="classes", summary="Classes of agents, with the providers of ocf", example="ra classes", run=_classes),
-        Command(name="list", usage="CLASS [PROVIDER]", summary="Agents that are installed here", example="ra list ocf heartbeat",
-                run=_list, complete=_complete_list),
-        Command(name="providers", usage="TYPE [CLASS]", summary="Who provides an agent of that name", run=_providers,
-                example="ra providers Dummy", complete=_AGENT),
-        Command(name="info", usage="[CLASS:[PROVIDER:]]TYPE", summary="What an agent does, its parameters and operations",
-                example="ra info ocf:heartbeat:IPaddr2", run=_info, complete=_AGENT),
-        Command(name="meta", usage="[CLASS:[PROVIDER:]]TYPE", summary="The agent's metadata, as XML",
-                example="ra meta ocf:heartbeat:IPaddr2", run=_meta, complete=_AGENT),
-        Command(name="validate", usage="AGENT [NAME=VALUE ...]", summary="Ask an agent whether it takes these parameters",
-                example="ra validate IPaddr2 ip=10.0.0.5", run=_validate, complete=_complete_validate),
+        Command(
+            name="classes", summary="Classes of agents, with the providers of ocf", example="ra classes", run=_classes
+        ),
+        Command(
+            name="list",
+            usage="CLASS [PROVIDER]",
+            summary="Agents that are installed here",
+            example="ra list ocf heartbeat",
+            run=_list,
+            complete=_complete_list,
+        ),
+        Command(
+            name="providers",
+            usage="TYPE [CLASS]",
+            summary="Who provides an agent of that name",
+            run=_providers,
+            example="ra providers Dummy",
+            complete=_AGENT,
+        ),
+        Command(
+            name="info",
+            usage="[CLASS:[PROVIDER:]]TYPE",
+            summary="What an agent does, its parameters and operations",
+            example="ra info ocf:heartbeat:IPaddr2",
+            run=_info,
+            complete=_AGENT,
+        ),
+        Command(
+            name="meta",
+            usage="[CLASS:[PROVIDER:]]TYPE",
+            summary="The agent's metadata, as XML",
+            example="ra meta ocf:heartbeat:IPaddr2",
+            run=_meta,
+            complete=_AGENT,
+        ),
+        Command(
+            name="validate",
+            usage="AGENT [NAME=VALUE ...]",
+            summary="Ask an agent whether it takes these parameters",
+            example="ra validate IPaddr2 ip=10.0.0.5",
+            run=_validate,
+            complete=_complete_validate,
+        ),
     ),
-)  # fmt: skip
+)

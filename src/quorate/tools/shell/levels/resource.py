@@ -35,9 +35,6 @@ def resource(session: Session, name: str) -> Object:
     return found
 
 
-# ---- attributes -----------------------------------------------------------------------------------------------------
-
-
 def set_meta(session: Session, names: list[str], attribute: str, value: str) -> int:
     """Set a meta attribute of all these resources, once it is known that all are there."""
     for name in names:
@@ -91,9 +88,6 @@ def _attribute(option: str | None, what: str) -> Callable[[Session, list[str]], 
     return run
 
 
-# ---- roles and places -----------------------------------------------------------------------------------------------
-
-
 def _role(role: str) -> Callable[[Session, list[str]], int]:
     def run(session: Session, words: list[str]) -> int:
         if len(words) != 1:
@@ -102,8 +96,16 @@ def _role(role: str) -> Callable[[Session, list[str]], int]:
         if not is_promotable(found.element):
             raise LanguageError(f"{words[0]} is not a promotable clone")
         session.wants_wait = True
-        return session.run("crm_resource", "--meta", "--resource", words[0], "--set-parameter", "target-role",
-                           "--parameter-value", role)  # fmt: skip
+        return session.run(
+            "crm_resource",
+            "--meta",
+            "--resource",
+            words[0],
+            "--set-parameter",
+            "target-role",
+            "--parameter-value",
+            role,
+        )
 
     return run
 
@@ -127,12 +129,20 @@ def _place_words(session: Session, words: list[str]) -> tuple[str, str | None, s
             break
     name = rest[0]
     node = rest[1] if len(rest) > 1 else None
-    if node is not None and lifetime is None and len(rest) == 2 and _LIFETIME.fullmatch(node) and not _is_node(session, node):
+    if (
+        node is not None
+        and lifetime is None
+        and len(rest) == 2
+        and _LIFETIME.fullmatch(node)
+        and not _is_node(session, node)
+    ):
         node, lifetime = None, node
     if len(rest) > 2:
         lifetime = rest[2]
     if len(rest) > 3 or (lifetime is not None and not _LIFETIME.fullmatch(lifetime)):
-        raise LanguageError("expected RESOURCE [NODE] [LIFETIME] [force]", near=rest[-1], remedy="a lifetime is like PT1H or PT30M")
+        raise LanguageError(
+            "expected RESOURCE [NODE] [LIFETIME] [force]", near=rest[-1], remedy="a lifetime is like PT1H or PT30M"
+        )
     return name, node, lifetime, force
 
 
@@ -158,8 +168,10 @@ def _move(session: Session, words: list[str]) -> int:
         raise LanguageError("move needs a node, or force to ban the present one")
     if session.run("crm_resource", "--quiet", "--move", *_place_options(name, node, lifetime, force)):
         return 1
-    session.info(f"{name} goes to {node or 'another node'}; the move leaves a constraint"
-                 + (f" until its lifetime {lifetime} is over" if lifetime else f" until `crm resource clear {name}`"))  # fmt: skip
+    session.info(
+        f"{name} goes to {node or 'another node'}; the move leaves a constraint"
+        + (f" until its lifetime {lifetime} is over" if lifetime else f" until `crm resource clear {name}`")
+    )
     session.note_change()
     return 0
 
@@ -170,7 +182,9 @@ def _ban(session: Session, words: list[str]) -> int:
     name, node, lifetime, force = _place_words(session, words)
     if session.run("crm_resource", "--ban", *_place_options(name, node, lifetime, force)):
         return 1
-    session.info(f"{name} is banned from {node or 'the present node'}; `crm resource clear {name}` takes the constraint out")
+    session.info(
+        f"{name} is banned from {node or 'the present node'}; `crm resource clear {name}` takes the constraint out"
+    )
     session.note_change()
     return 0
 
@@ -197,9 +211,6 @@ def _restart(session: Session, words: list[str]) -> int:
     for name in words:
         worst = session.run("crm_resource", "--restart", "--resource", name) or worst
     return worst
-
-
-# ---- looking --------------------------------------------------------------------------------------------------------
 
 
 def _status(session: Session, words: list[str]) -> int:
@@ -281,9 +292,6 @@ def _failcount(session: Session, words: list[str]) -> int:
     return session.run("crm_failcount", *arguments)
 
 
-# ---- trace ----------------------------------------------------------------------------------------------------------
-
-
 def _traced_primitive(session: Session, name: str) -> Object:
     found = find(session.staged.configuration, name)
     if found is None or found.element.tag != "primitive":
@@ -336,7 +344,9 @@ def _trace(session: Session, words: list[str]) -> int:
         assign(found.element, taken_ids(staged.configuration))
         kind = found.element.get("type") or ""
     staged.commit(forced=True)
-    session.info(f"the trace of {':'.join([words[0], *rest[:1]])} is written to {directory or TRACE_DIRECTORY + '/' + kind}")
+    session.info(
+        f"the trace of {':'.join([words[0], *rest[:1]])} is written to {directory or TRACE_DIRECTORY + '/' + kind}"
+    )
     if not rest or rest[0] != "monitor":
         session.info(f"what is traced is the next start and stop: crm resource restart {words[0]}")
     return 0
@@ -384,56 +394,202 @@ LEVEL = Level(
     name="resource",
     summary="Resources: start, stop, move, clean up, attributes",
     commands=(
-        Command(name="start", usage="RESOURCE [RESOURCE ...]", summary="Start resources", example="resource start web",
-                run=_for_all("target-role", "Started", "start RESOURCE [RESOURCE ...]"), complete=_NAMES),
-        Command(name="stop", usage="RESOURCE [RESOURCE ...]", summary="Stop resources", example="resource stop web",
-                run=_for_all("target-role", "Stopped", "stop RESOURCE [RESOURCE ...]"), complete=_NAMES),
-        Command(name="restart", usage="RESOURCE [RESOURCE ...]", summary="Stop, wait, start", example="resource restart web",
-                run=_restart, complete=_NAMES),
-        Command(name="promote", usage="CLONE", summary="Promote an instance", example="resource promote db-clone",
-                run=_role("Master"), complete=_NAMES),
-        Command(name="demote", usage="CLONE", summary="Demote the promoted instance", example="resource demote db-clone",
-                run=_role("Slave"), complete=_NAMES),
-        Command(name="manage", usage="RESOURCE [RESOURCE ...]", summary="Let the cluster manage a resource again",
-                example="resource manage web", run=_for_all("is-managed", "true", "manage RESOURCE"), complete=_NAMES),
-        Command(name="unmanage", usage="RESOURCE [RESOURCE ...]", summary="Let a resource be, but watch it",
-                example="resource unmanage web", run=_for_all("is-managed", "false", "unmanage RESOURCE"), complete=_NAMES),
-        Command(name="maintenance", usage="RESOURCE [on|off]", summary="Leave a resource alone altogether",
-                example="resource maintenance web on", run=_maintenance,
-                complete=completions.sequence(completions.resources, completions.words("on", "off"))),
-        Command(name="move", usage="RESOURCE [NODE] [LIFETIME] [force]", summary="Move a resource to another node",
-                example="resource move web node2 PT1H", run=_move, complete=_AT, older=("migrate",)),
-        Command(name="ban", usage="RESOURCE [NODE] [LIFETIME] [force]", summary="Keep a resource off a node",
-                example="resource ban web node1", run=_ban, complete=_AT),
-        Command(name="clear", usage="RESOURCE", summary="Take out what move and ban left", example="resource clear web",
-                run=_clear, complete=_NAMES, older=("unmove", "unmigrate", "unban", "--un-move")),
-        Command(name="status", usage="[RESOURCE ...]", summary="All resources, or where some run",
-                example="resource status web", run=_status, complete=_NAMES, older=("list", "show")),
-        Command(name="locate", usage="RESOURCE [RESOURCE ...]", summary="Where resources run", example="resource locate web",
-                run=_locate, complete=_NAMES),
-        Command(name="meta", usage="RESOURCE show|set|delete NAME [VALUE]", summary="Meta attributes of a resource",
-                example="resource meta web set priority 10", run=_attribute("--meta", "meta"), complete=_ACTIONS),
-        Command(name="param", usage="RESOURCE show|set|delete NAME [VALUE]", summary="Parameters of a resource",
-                example="resource param vip set ip 10.0.0.6", run=_attribute(None, "param"), complete=_ACTIONS),
-        Command(name="utilization", usage="RESOURCE show|set|delete NAME [VALUE]", summary="What a resource uses",
-                example="resource utilization vm set memory 4096", run=_attribute("--utilization", "utilization"),
-                complete=_ACTIONS),
-        Command(name="cleanup", usage="[RESOURCE] [NODE] [force]", summary="Forget failures", example="resource cleanup web",
-                run=_history("--cleanup"), complete=_AT),
-        Command(name="refresh", usage="[RESOURCE] [NODE] [force]", summary="Forget all history and look again",
-                example="resource refresh web", run=_history("--refresh"), complete=_AT, older=("reprobe",)),
-        Command(name="failcount", usage="RESOURCE show|set|delete NODE [VALUE]", summary="Fail counts",
-                example="resource failcount web show node1", run=_failcount, complete=_ACTIONS),
-        Command(name="operations", usage="[RESOURCE] [NODE]", summary="Recorded operations", example="resource operations web",
-                run=_operations, complete=_AT),
-        Command(name="constraints", usage="RESOURCE", summary="Constraints that bear on a resource",
-                example="resource constraints web", run=_constraints, complete=_NAMES),
+        Command(
+            name="start",
+            usage="RESOURCE [RESOURCE ...]",
+            summary="Start resources",
+            example="resource start web",
+            run=_for_all("target-role", "Started", "start RESOURCE [RESOURCE ...]"),
+            complete=_NAMES,
+        ),
+        Command(
+            name="stop",
+            usage="RESOURCE [RESOURCE ...]",
+            summary="Stop resources",
+            example="resource stop web",
+            run=_for_all("target-role", "Stopped", "stop RESOURCE [RESOURCE ...]"),
+            complete=_NAMES,
+        ),
+        Command(
+            name="restart",
+            usage="RESOURCE [RESOURCE ...]",
+            summary="Stop, wait, start",
+            example="resource restart web",
+            run=_restart,
+            complete=_NAMES,
+        ),
+        Command(
+            name="promote",
+            usage="CLONE",
+            summary="Promote an instance",
+            example="resource promote db-clone",
+            run=_role("Master"),
+            complete=_NAMES,
+        ),
+        Command(
+            name="demote",
+            usage="CLONE",
+            summary="Demote the promoted instance",
+            example="resource demote db-clone",
+            run=_role("Slave"),
+            complete=_NAMES,
+        ),
+        Command(
+            name="manage",
+            usage="RESOURCE [RESOURCE ...]",
+            summary="Let the cluster manage a resource again",
+            example="resource manage web",
+            run=_for_all("is-managed", "true", "manage RESOURCE"),
+            complete=_NAMES,
+        ),
+        Command(
+            name="unmanage",
+            usage="RESOURCE [RESOURCE ...]",
+            summary="Let a resource be, but watch it",
+            example="resource unmanage web",
+            run=_for_all("is-managed", "false", "unmanage RESOURCE"),
+            complete=_NAMES,
+        ),
+        Command(
+            name="maintenance",
+            usage="RESOURCE [on|off]",
+            summary="Leave a resource alone altogether",
+            example="resource maintenance web on",
+            run=_maintenance,
+            complete=completions.sequence(completions.resources, completions.words("on", "off")),
+        ),
+        Command(
+            name="move",
+            usage="RESOURCE [NODE] [LIFETIME] [force]",
+            summary="Move a resource to another node",
+            example="resource move web node2 PT1H",
+            run=_move,
+            complete=_AT,
+            older=("migrate",),
+        ),
+        Command(
+            name="ban",
+            usage="RESOURCE [NODE] [LIFETIME] [force]",
+            summary="Keep a resource off a node",
+            example="resource ban web node1",
+            run=_ban,
+            complete=_AT,
+        ),
+        Command(
+            name="clear",
+            usage="RESOURCE",
+            summary="Take out what move and ban left",
+            example="resource clear web",
+            run=_clear,
+            complete=_NAMES,
+            older=("unmove", "unmigrate", "unban", "--un-move"),
+        ),
+        Command(
+            name="status",
+            usage="[RESOURCE ...]",
+            summary="All resources, or where some run",
+            example="resource status web",
+            run=_status,
+            complete=_NAMES,
+            older=("list", "show"),
+        ),
+        Command(
+            name="locate",
+            usage="RESOURCE [RESOURCE ...]",
+            summary="Where resources run",
+            example="resource locate web",
+            run=_locate,
+            complete=_NAMES,
+        ),
+        Command(
+            name="meta",
+            usage="RESOURCE show|set|delete NAME [VALUE]",
+            summary="Meta attributes of a resource",
+            example="resource meta web set priority 10",
+            run=_attribute("--meta", "meta"),
+            complete=_ACTIONS,
+        ),
+        Command(
+            name="param",
+            usage="RESOURCE show|set|delete NAME [VALUE]",
+            summary="Parameters of a resource",
+            example="resource param vip set ip 10.0.0.6",
+            run=_attribute(None, "param"),
+            complete=_ACTIONS,
+        ),
+        Command(
+            name="utilization",
+            usage="RESOURCE show|set|delete NAME [VALUE]",
+            summary="What a resource uses",
+            example="resource utilization vm set memory 4096",
+            run=_attribute("--utilization", "utilization"),
+            complete=_ACTIONS,
+        ),
+        Command(
+            name="cleanup",
+            usage="[RESOURCE] [NODE] [force]",
+            summary="Forget failures",
+            example="resource cleanup web",
+            run=_history("--cleanup"),
+            complete=_AT,
+        ),
+        Command(
+            name="refresh",
+            usage="[RESOURCE] [NODE] [force]",
+            summary="Forget all history and look again",
+            example="resource refresh web",
+            run=_history("--refresh"),
+            complete=_AT,
+            older=("reprobe",),
+        ),
+        Command(
+            name="failcount",
+            usage="RESOURCE show|set|delete NODE [VALUE]",
+            summary="Fail counts",
+            example="resource failcount web show node1",
+            run=_failcount,
+            complete=_ACTIONS,
+        ),
+        Command(
+            name="operations",
+            usage="[RESOURCE] [NODE]",
+            summary="Recorded operations",
+            example="resource operations web",
+            run=_operations,
+            complete=_AT,
+        ),
+        Command(
+            name="constraints",
+            usage="RESOURCE",
+            summary="Constraints that bear on a resource",
+            example="resource constraints web",
+            run=_constraints,
+            complete=_NAMES,
+        ),
         Command(name="scores", summary="Scores of all resources on all nodes", example="resource scores", run=_scores),
-        Command(name="why", usage="[RESOURCE]", summary="Why a resource runs, or does not", example="resource why web",
-                run=_why, complete=_NAMES),
-        Command(name="trace", usage="RESOURCE [OPERATION] [INTERVAL] [DIRECTORY]", summary="Trace the agent's shell commands",
-                example="resource trace web start", run=_trace, complete=completions.primitives),
-        Command(name="untrace", usage="RESOURCE [OPERATION] [INTERVAL]", summary="Stop tracing", run=_untrace,
-                example="resource untrace web", complete=completions.primitives),
+        Command(
+            name="why",
+            usage="[RESOURCE]",
+            summary="Why a resource runs, or does not",
+            example="resource why web",
+            run=_why,
+            complete=_NAMES,
+        ),
+        Command(
+            name="trace",
+            usage="RESOURCE [OPERATION] [INTERVAL] [DIRECTORY]",
+            summary="Trace the agent's shell commands",
+            example="resource trace web start",
+            run=_trace,
+            complete=completions.primitives,
+        ),
+        Command(
+            name="untrace",
+            usage="RESOURCE [OPERATION] [INTERVAL]",
+            summary="Stop tracing",
+            run=_untrace,
+            example="resource untrace web",
+            complete=completions.primitives,
+        ),
     ),
-)  # fmt: skip
+)

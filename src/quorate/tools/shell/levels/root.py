@@ -9,9 +9,17 @@ from ..structure import did_you_mean
 from . import Command, Level
 
 _STATUS = {
-    "bynode": "n", "inactive": "r", "ops": "o", "timing": "t", "failcounts": "f", "verbose": "V", "brief": "b", "tickets": "c",
-    "noheaders": "D", "detail": "R",
-}  # fmt: skip
+    "bynode": "n",
+    "inactive": "r",
+    "ops": "o",
+    "timing": "t",
+    "failcounts": "f",
+    "verbose": "V",
+    "brief": "b",
+    "tickets": "c",
+    "noheaders": "D",
+    "detail": "R",
+}
 
 
 def _status(session: Session, words: list[str]) -> int:
@@ -31,7 +39,9 @@ def _status(session: Session, words: list[str]) -> int:
             arguments.append(f"-{_STATUS[word]}")
         else:
             known = [*_STATUS, "full", "xml", "simple"]
-            raise LanguageError(f"status: {word!r} is unknown{did_you_mean(word, known)}", remedy=f"one of {', '.join(known)}")
+            raise LanguageError(
+                f"status: {word!r} is unknown{did_you_mean(word, known)}", remedy=f"one of {', '.join(known)}"
+            )
     return session.run("crm_mon", *arguments)
 
 
@@ -49,12 +59,27 @@ LEVEL = Level(
     name="root",
     summary="The shell of the cluster",
     commands=(
-        Command(name="status", usage="[bynode] [inactive] [ops] [timing] [failcounts] [tickets] [full] [xml] [simple]",
-                summary="Nodes and resources, as crm_mon shows them", example="status bynode", run=_status,
-                complete=completions.words(*_STATUS, "full", "xml", "simple")),
-        Command(name="report", usage="[-f TIME] [-t TIME] [OPTION ...] [NAME]", example="report -f 3h incident", run=_report,
-                summary="Collect logs and states of all nodes in one archive"),
-        Command(name="verify", usage="[scores]", summary="Check the configuration, and show what would be done",
-                example="verify", run=_verify),
+        Command(
+            name="status",
+            usage="[bynode] [inactive] [ops] [timing] [failcounts] [tickets] [full] [xml] [simple]",
+            summary="Nodes and resources, as crm_mon shows them",
+            example="status bynode",
+            run=_status,
+            complete=completions.words(*_STATUS, "full", "xml", "simple"),
+        ),
+        Command(
+            name="report",
+            usage="[-f TIME] [-t TIME] [OPTION ...] [NAME]",
+            example="report -f 3h incident",
+            run=_report,
+            summary="Collect logs and states of all nodes in one archive",
+        ),
+        Command(
+            name="verify",
+            usage="[scores]",
+            summary="Check the configuration, and show what would be done",
+            example="verify",
+            run=_verify,
+        ),
     ),
-)  # fmt: skip
+)

@@ -30,7 +30,10 @@ def _ticket(session: Session, words: list[str]) -> int:
         raise session.usage(f"site ticket {'|'.join(_ACTIONS)} TICKET")
     action, ticket = words
     if action not in _ACTIONS:
-        raise LanguageError(f"tickets cannot be told to {action}{did_you_mean(action, _ACTIONS)}", remedy="one of " + ", ".join(_ACTIONS))
+        raise LanguageError(
+            f"tickets cannot be told to {action}{did_you_mean(action, _ACTIONS)}",
+            remedy="one of " + ", ".join(_ACTIONS),
+        )
     question = _ASKED.get(action)
     if question is not None and not session.confirm(f"{ticket}: {question}", default=True):
         return session.error("nothing was done")
@@ -53,9 +56,15 @@ LEVEL = Level(
     name="site",
     summary="Tickets between sites",
     commands=(
-        Command(name="ticket", usage=f"{'|'.join(_ACTIONS)} TICKET", summary="Grant, revoke, look at a ticket by hand",
-                example="site ticket grant ticketA", run=_ticket, complete=_complete,
-                details="A ticket that is granted on two sites lets both run what depends on it: nothing here knows of the "
-                "other site."),
+        Command(
+            name="ticket",
+            usage=f"{'|'.join(_ACTIONS)} TICKET",
+            summary="Grant, revoke, look at a ticket by hand",
+            example="site ticket grant ticketA",
+            run=_ticket,
+            complete=_complete,
+            details="A ticket that is granted on two sites lets both run what depends on it: nothing here knows of the "
+            "other site.",
+        ),
     ),
-)  # fmt: skip
+)

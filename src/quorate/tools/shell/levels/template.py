@@ -49,7 +49,11 @@ TEMPLATES = {
     ),
     "ping": Template(
         summary="Stay away from nodes that do not reach an address",
-        blanks={"id": "prefix of the ids", "hosts": "addresses, separated by blanks", "resource": "what shall stay away"},
+        blanks={
+            "id": "prefix of the ids",
+            "hosts": "addresses, separated by blanks",
+            "resource": "what shall stay away",
+        },
         text="primitive %id-check ocf:pacemaker:ping params host_list=%hosts multiplier=100 name=%id "
         "op monitor interval=15s timeout=60s op start interval=0 timeout=60s\n"
         "clone %id-everywhere %id-check meta interleave=true\n"
@@ -111,10 +115,28 @@ LEVEL = Level(
     name="template",
     summary="Ready-made pieces of configuration",
     commands=(
-        Command(name="list", summary="The templates", example="configure template list", run=_list, aliases=("listtemplates",)),
-        Command(name="show", usage="NAME", summary="What a template makes, and its blanks",
-                example="configure template show apache", run=_show, complete=possible(*TEMPLATES)),
-        Command(name="apply", usage="NAME BLANK=VALUE ...", summary="Stage what a template makes",
-                example="configure template apply virtual-ip id=vip ip=10.0.0.5 netmask=24", run=_apply, complete=_complete),
+        Command(
+            name="list",
+            summary="The templates",
+            example="configure template list",
+            run=_list,
+            aliases=("listtemplates",),
+        ),
+        Command(
+            name="show",
+            usage="NAME",
+            summary="What a template makes, and its blanks",
+            example="configure template show apache",
+            run=_show,
+            complete=possible(*TEMPLATES),
+        ),
+        Command(
+            name="apply",
+            usage="NAME BLANK=VALUE ...",
+            summary="Stage what a template makes",
+            example="configure template apply virtual-ip id=vip ip=10.0.0.5 netmask=24",
+            run=_apply,
+            complete=_complete,
+        ),
     ),
-)  # fmt: skip
+)

@@ -19,10 +19,17 @@ DOCUMENT_OPTIONS = {
 _PLACE = re.compile(r"^standard input(?:: resources\.crm, line \d+)?: ")
 
 
-def run(module: Any, document: str | dict[str, Any], *options: str, check: bool = False, done: str = "") -> dict[str, Any]:
+def run(
+    module: Any, document: str | dict[str, Any], *options: str, check: bool = False, done: str = ""
+) -> dict[str, Any]:
     """The report. Ends the module where the command fails. `check`: change nothing, also outside of check mode. `done`: a
     sentence about what an earlier step of the task has changed."""
-    argv = [module.get_bin_path("quorate", required=True), "apply", "--json", "--check" if check or module.check_mode else "--yes"]
+    argv = [
+        module.get_bin_path("quorate", required=True),
+        "apply",
+        "--json",
+        "--check" if check or module.check_mode else "--yes",
+    ]
     for name in ("max_outage", "wait"):
         if module.params.get(name) is not None:
             argv += ["--" + name.replace("_", "-"), str(module.params[name])]
@@ -32,16 +39,26 @@ def run(module: Any, document: str | dict[str, Any], *options: str, check: bool 
     try:
         report = json.loads(out)
     except ValueError:
-        module.fail_json(msg=f"`quorate apply` gave no report; is quorate on this node too old? It said: {err.strip()}", rc=code)
+        module.fail_json(
+            msg=f"`quorate apply` gave no report; is quorate on this node too old? It said: {err.strip()}", rc=code
+        )
     if report["format"] != FORMAT:
-        module.fail_json(msg="quorate on this node is newer than this collection; use the collection of its release", rc=code)
+        module.fail_json(
+            msg="quorate on this node is newer than this collection; use the collection of its release", rc=code
+        )
     for key in ("errors", "warnings"):
-        lines = report[key] if isinstance(document, str) or "settings" in module.params else [_PLACE.sub("", each) for each in report[key]]
+        lines = (
+            report[key]
+            if isinstance(document, str) or "settings" in module.params
+            else [_PLACE.sub("", each) for each in report[key]]
+        )
         report[key] = [each.replace("standard input", "the document") for each in lines]
     if report["errors"]:
         sentences = "; ".join(report["errors"]).rstrip(".")
         message = f"{sentences}{'' if sentences.endswith('?') else '.'} {done or report['summary']}"
-        module.fail_json(**{**result(module, report), "changed": report["changed"] or bool(done), "msg": message, "rc": code})
+        module.fail_json(
+            **{**result(module, report), "changed": report["changed"] or bool(done), "msg": message, "rc": code}
+        )
     return report
 
 
@@ -50,7 +67,11 @@ def result(module: Any, report: dict[str, Any]) -> dict[str, Any]:
     outage = report["outage"]
     for warning in report["warnings"]:
         module.warn(warning)
-    if module.check_mode and not report["errors"] and any(outage[key] for key in ("away_s", "stops", "lost", "deferred")):
+    if (
+        module.check_mode
+        and not report["errors"]
+        and any(outage[key] for key in ("away_s", "stops", "lost", "deferred"))
+    ):
         module.warn(report["summary"])
     found = {key: report[key] for key in ("settings", "difference", "outage", "kept", "ended")}
     found.update(changed=report["differs"] if module.check_mode else report["changed"], msg=report["summary"])

@@ -6,7 +6,9 @@ import re
 from typing import Any
 
 _NAME = re.compile(r"[\w#][\w.:#@/+-]*")
-_CHANGED_BY_SHELL = re.compile("[\u00a0\u00ab\u00bb\u2018-\u201f\u2033]")  # it reads them as plain quotation marks and spaces
+_CHANGED_BY_SHELL = re.compile(
+    "[\u00a0\u00ab\u00bb\u2018-\u201f\u2033]"
+)  # it reads them as plain quotation marks and spaces
 
 
 class Unwritable(ValueError):
@@ -30,7 +32,9 @@ def _value(key: str, value: Any) -> str:
         raise Unwritable(f"the value of {key} is a list or a dictionary; write it as one text")
     text = str(value).lower() if isinstance(value, bool) else str(value)
     if not text.replace("\t", " ").isprintable() or _CHANGED_BY_SHELL.search(text):
-        raise Unwritable(f"the value of {key} has a line break, an invisible character or a typographic quotation mark; remove it")
+        raise Unwritable(
+            f"the value of {key} has a line break, an invisible character or a typographic quotation mark; remove it"
+        )
     return f'"{escaped(text)}"'
 
 

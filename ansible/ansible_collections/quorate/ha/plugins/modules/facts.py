@@ -86,7 +86,9 @@ def facts_of(status: dict[str, Any]) -> dict[str, Any]:
         "dc": summary["current_dc"][0].get("name"),
         "has_quorum": cluster["quorate"],
         "maintenance": summary["cluster_options"][0]["maintenance-mode"],
-        "nodes": {node["name"]: {key: node[key] for key in ("online", "standby", "maintenance", "unclean")} for node in nodes},
+        "nodes": {
+            node["name"]: {key: node[key] for key in ("online", "standby", "maintenance", "unclean")} for node in nodes
+        },
         "resources": resources,
         "problems": status["banners"],
     }
@@ -101,7 +103,9 @@ def primitives(holder: dict[str, Any]) -> Iterator[dict[str, Any]]:
 
 def main() -> None:
     module = AnsibleModule(argument_spec={}, supports_check_mode=True)
-    code, out, err = module.run_command([module.get_bin_path("crm_mon", required=True), "--one-shot", "--inactive", "--output-as=json"])
+    code, out, err = module.run_command(
+        [module.get_bin_path("crm_mon", required=True), "--one-shot", "--inactive", "--output-as=json"]
+    )
     if code == NOT_RUNNING:
         module.exit_json(changed=False, ansible_facts={"quorate": {"running": False}})
     if code:

@@ -119,7 +119,9 @@ def line_of(given: dict[str, Any]) -> str | None:
         raise crm.Unwritable(f"the task does not say what {name} is; give agent, members or clone_of")
     else:
         return None
-    words += crm.pairs("params", {**(given["params"] or {}), **(given["secret_params"] or {})}) + crm.pairs("meta", given["meta"])
+    words += crm.pairs("params", {**(given["params"] or {}), **(given["secret_params"] or {})}) + crm.pairs(
+        "meta", given["meta"]
+    )
     for operation in given["operations"] or ():
         if "name" not in operation:
             raise crm.Unwritable(f"an operation of {name} has no name; add one, such as name: monitor")
