@@ -102,9 +102,9 @@ def measured(stack: Stack, services: Sequence[Service], interval_s: int, repeat:
             lab.run("n1", stop, check=False)
             stack.until(
                 f"{each.name} is stopped",
-                lambda name=each.name: not stack.running(lab, "n1").get(name),
+                lambda name=each.name: not stack.running(lab, "n1").get(name),  # type: ignore[misc]
                 200,
-                1,  # type: ignore[misc]
+                1,
             )
     return found
 

@@ -302,12 +302,12 @@ class Trial:
                 time.sleep(LOOK_SECONDS / 5)
         measured_ms = self._client.longest_ms() if self._client is not None else -1
         return DrillStep(
-            what=what,
+            what=what,  # type: ignore[arg-type]
             origin=origin,
             target=target,
             predicted_ms=predicted_ms,
             measured_ms=measured_ms,
-            took_ms=took_ms,  # type: ignore[arg-type]
+            took_ms=took_ms,
         )
 
     def _place(self) -> str | None:

@@ -56,7 +56,7 @@ def machine(facts: Facts, points: Sequence[Point] = ()) -> Iterator[Finding]:
         f"arbiter {name}": point.said.fields["risk"]
         for point in points
         if point.code == "arbiter"
-        for name in point.said.fields["names"]  # type: ignore[union-attr]  # names; fmt: skip
+        for name in point.said.fields["names"]  # type: ignore[union-attr]
     }
     for problem in facts.machine.problems:
         found = _of_problem(problem, "")
