@@ -42,3 +42,24 @@ def test_the_former_names_of_the_laboratory_give_the_same_modules() -> None:
 
 def test_the_laboratory_is_a_command_under_its_former_name() -> None:
     assert "Usage:" in python("-m", "laboratory", "list", "--help")
+
+
+def test_every_former_name_gives_the_present_module() -> None:
+    script = """
+from importlib import import_module
+import laboratory
+from quorate._former_names import FORMER_NAMES
+print([old for old, new in FORMER_NAMES.items() if old != "laboratory" and import_module(old) is not import_module(new)])
+"""
+    assert python("-c", script) == "[]\n"
+
+
+def test_a_module_runs_as_a_program_under_its_former_name() -> None:
+    script = """
+import runpy, sys
+from quorate._former_names import FORMER_NAMES
+FORMER_NAMES["quorate.former"] = "json.tool"
+sys.argv[1:] = ["--help"]
+runpy._run_module_as_main("quorate.former")  # what `python -m` calls
+"""
+    assert "--sort-keys" in python("-c", script)

@@ -1,19 +1,15 @@
 """The former name of `tests.machines` and `quorate.lab`, for scripts outside the repository.
 
 `python -m laboratory WORDS`, as released versions printed it, is `quorate lab WORDS` for the laboratory that was left up.
+
+Only an editable installation has this directory on its path. The file makes Python import `quorate`, whose table of former names then
+serves the modules below `laboratory`.
 """
 
 import sys
 
 import quorate.lab
-from quorate.laboratory import FormerNames
 from tests.machines import ROOT as ROOT
-
-MACHINES = ("bmc", "confinement", "installation", "patroni", "plays", "podman", "serial_switch", "storage")
-MOVED = {
-    **{f"laboratory.{name}": f"tests.machines.{name}" for name in MACHINES},
-    "laboratory": "quorate.lab",
-}
 
 
 def __getattr__(name: str) -> object:
@@ -36,4 +32,3 @@ if __name__ == "__main__":
     carry_out(lab, arguments(sys.argv[1:], left_up()))
 else:
     __path__: list[str] = []  # so Python looks for modules below this one
-    sys.meta_path.insert(0, FormerNames(MOVED))
