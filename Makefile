@@ -1,5 +1,5 @@
 # Every target does its own set-up: a virtual environment in .venv from the locked versions and, for what needs a
-# laboratory of network namespaces, the distribution's packages (installed when missing and the user is root).
+# lab of network namespaces, the distribution's packages (installed when missing and the user is root).
 
 PYTHON3 ?= $(shell sh tests/machines/python.sh)
 BIN := .venv/bin
@@ -11,19 +11,33 @@ ENGINE ?= heartbeat
 LOWEST = tests/contract/test_lock_interfaces.py tests/unit/agents/test_systemd.py $(patsubst %,tests/unit/%,cib console lock_service settings shell witness)
 CHANGED = $(wildcard $(shell git ls-files --modified --others --exclude-standard))
 
-.PHONY: help setup demo pictures deb rpm demo-rpm demo-machines demo-storage bundles-podman booth soak-storage soak-watchdog soak-store soak-claims simulate-store simulate-services simulate-self-fencing soak-update test test-all test-of unit test-again check lint bench bench-peer bench-commands bench-scheduler bench-locks bench-size bench-size-live bench-growth docs lowest soak soak-access soak-links soak-pair soak-reload truth simulate groups planted pairs fuzz matrix lock clean packages conformance
+.PHONY: help help-all format setup demo pictures deb rpm demo-rpm demo-machines demo-storage bundles-podman booth soak-storage soak-watchdog soak-store soak-claims simulate-store simulate-services simulate-self-fencing soak-update test test-all test-of unit test-again check lint bench bench-peer bench-commands bench-scheduler bench-locks bench-size bench-size-live bench-growth docs lowest soak soak-access soak-links soak-pair soak-reload truth simulate groups planted pairs fuzz matrix lock clean packages conformance
 .DEFAULT_GOAL := help
 
 help:
+	@echo "make setup        install what quorate and its test clusters need"
+	@echo "make demo         kill the active node of a three-node cluster, and watch the failover (KEEP=1, CONSOLE=1); needs root"
+	@echo "make test         test every part, a live failover included; the cluster tests need root"
+	@echo "make test-of      run the quick tests of FILE=src/..., or of the files that you changed"
+	@echo "make test-all     also run the long tests"
+	@echo "make lint         check style, formatting, types and imports"
+	@echo "make format       format the code"
+	@echo "make docs         generate the reference pages, man pages and completions"
+	@echo "make simulate     run SEEDS=2000 simulated clusters with random faults"
+	@echo "make bench        measure failover times and resource use"
+	@echo "make deb, rpm     build the packages, in dist/"
+	@echo "make help-all     list all targets: more demonstrations, soak tests, simulations and benchmarks (see docs/testing.md)"
+
+help-all:
 	@echo "make demo        three nodes in namespaces, a web server, the active node is killed (KEEP=1 leaves it up, CONSOLE=1 with a link to its console)"
-	@echo "make setup       only the set-up that the demonstration and quorate lab need"
+	@echo "make setup       install only what the demonstration and quorate lab need"
 	@echo "make deb         the Debian packages, in dist/: one for Debian 12 and 13 and Ubuntu 24.04"
 	@echo "make rpm         the same for RHEL and its clones, Fedora and SUSE"
-	@echo "make demo-rpm    installs these into a folder with rpm, and runs the demonstration from there; needs root"
+	@echo "make demo-rpm    installs these into a directory with rpm, and runs the demonstration from there; needs root"
 	@echo "make demo-confinement  the Debian packages in two virtual machines that enforce SELinux and AppArmor; needs root"
 	@echo "make unit        the quick tests: tests/unit, without root"
-	@echo "make test-of     the quick tests of a file or folder, FILE=src/...; without FILE: of the files that you changed"
-	@echo "make test        tests of every part; the cluster tests need root (docs/testing.md: which folder tests what)"
+	@echo "make test-of     the quick tests of a file or directory, FILE=src/...; without FILE: of the files that you changed"
+	@echo "make test        tests of every part; the cluster tests need root (docs/testing.md: which directory tests what)"
 	@echo "make test-all    these, and the long ones: what CI runs"
 	@echo "make test-again  the tests that failed, with nothing beside them"
 	@echo "make lowest      tests of what touches other packages, with the lowest versions that pyproject.toml allows"
@@ -39,14 +53,14 @@ help:
 	@echo "make bench-growth     large changes and long scripts, each at two sizes"
 	@echo "make bench-services   killed services of eight stock agents and a systemd unit, beside Pacemaker (WITH=\"--only nginx --alone\")"
 	@echo "make differential     restarts, crashes and full disks must end no worse with events than with polling (ONLY=nginx,package THRESHOLD=1)"
-	@echo "make bench-idle       processor time of idle nodes, beside those of another checkout (OTHER=DIR)"
+	@echo "make bench-idle       CPU time of idle nodes, beside those of another checkout (OTHER=DIR)"
 	@echo "make drills      twenty drills, planned and hard, with prediction and measurement; then drills that are stopped in each step"
 	@echo "make defects     plants 28 defects on a standby: quorate drill --check must name each"
 	@echo "make soak        the cluster tests ROUNDS=20 times, the heartbeats of S2, S5 and S7 cut CUTS=100 times"
 	@echo "make soak-pair   two nodes with fencing: all networks are cut CUTS=100 times, and one is left"
 	@echo "make soak-reload the processes of a node are replaced RELOADS=100 times under a client's requests (ENGINE=corosync)"
 	@echo "make nemesis     FAULTS=1000 random faults on live clusters of each recipe, judged from outside (RECIPES=lock-lapse,fencing SEED=1 JOBS=9 MUTANT=name)"
-	@echo "make truth       what quorate prove tells of five clusters is played on real processes, too (CLUSTER=web, lock, disk, database or unstoppable: one)"
+	@echo "make truth       checks the predictions of quorate prove for five clusters on live nodes (CLUSTER=web, lock, disk, database or unstoppable: one)"
 	@echo "make demo-machines  two machines with systemd are set up by docs/install.md; then what a client notices when they are upgraded, rebooted or lost"
 	@echo "make demo-ansible  an Ansible play takes three empty nodes to a served address; needs root (ALL=1: also bad input, a new node and lost ones; ANSIBLE=newest)"
 	@echo "make soak-update  quorate update on three machines with systemd: a reboot, a broken package, power cuts in each step (ONLY=\"reboot broken\")"
@@ -64,12 +78,12 @@ help:
 	@echo "make simulate-services  SEEDS=2000 simulated gaps and crashes of a service, with events and with polling only"
 	@echo "make simulate-store  SEEDS=2000 simulated runs of two nodes with a store"
 	@echo "make groups      SEEDS=2000 simulated runs of the group layer, on each number of nodes"
-	@echo "make planted     puts each known bug into the code in turn: within 60 seeds the simulator must find it"
+	@echo "make planted     applies each mutant in turn: the simulator must catch it within 60 seeds"
 	@echo "make pairs       two simulated nodes: every single fault and ordered pair of faults over every defence"
 	@echo "make model       Spin searches the models of self-fencing, with the large cases that CI leaves out"
 	@echo "make fuzz        hostile input for every decoder, the manager and the store: one round, or MINUTES=60 (SEED=1 JOBS=2 ONLY=store REPLAY=FILE)"
 	@echo "make properties  the property tests with many more examples"
-	@echo "make matrix      states of a cluster, and what each place says of them first: to be read and judged"
+	@echo "make matrix      prints what each status view says first in many cluster states, for review"
 	@echo "make pictures    the manual's pictures of the console, taken with Chromium"
 	@echo "make docs        the reference pages, man pages and completions that are generated from the tables"
 
@@ -95,8 +109,7 @@ setup: .venv/.ready packages
 demo: .venv/.ready packages
 	@$(BIN)/quorate demo --engine $(ENGINE) $(if $(KEEP),--keep) $(if $(CONSOLE),--console)
 
-# The machines are those of ../shared/storage-lab (SHARED=DIR, or QUORATE_STORAGE_LAB=DIR for its folder); KEEP=1 leaves them up.
-demo-machines soak-update demo-storage soak-storage soak-watchdog: export QUORATE_SHARED := $(if $(SHARED),$(abspath $(SHARED)),$(QUORATE_SHARED))
+# These use the virtual machines of tests/machines/vms. KEEP=1 leaves them running.
 demo-storage soak-storage soak-watchdog: export KEEP := $(KEEP)
 demo-storage soak-storage: export RATE := $(RATE)
 demo-machines: deb
@@ -175,6 +188,10 @@ lint: .venv/.ready
 	@$(BIN)/ruff format --check --quiet .
 	@$(BIN)/mypy
 	@$(BIN)/lint-imports --no-logo
+
+format: .venv/.ready
+	@$(BIN)/ruff check --quiet --select I --fix .
+	@$(BIN)/ruff format --quiet .
 
 check: lint test-all
 

@@ -1,6 +1,6 @@
 """docs/install.md and docs/remote.md, typed on machines with systemd, from the package to served addresses; then what may happen to these.
 
-They start only where QUORATE_STORAGE_LAB names the laboratory whose root they use, and `make deb` has left a package.
+They start only if QUORATE_STORAGE_LAB is set, the image of tests/machines/vms is built, and `make deb` has left a package.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ SHORT_SECONDS = 1.0  # nothing moves; on a busy machine the client itself is lat
 
 @pytest.fixture(scope="module")
 def pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Pair]:
-    unnamed = "" if os.environ.get("QUORATE_STORAGE_LAB") else "QUORATE_STORAGE_LAB does not name the laboratory"
+    unnamed = "" if os.environ.get("QUORATE_STORAGE_LAB") else "QUORATE_STORAGE_LAB is not set"
     if missing := unnamed or needs() or ("" if built() else "there is no package in dist/: run `make deb`"):
         pytest.skip(f"docs/install.md is not followed on machines with systemd: {missing}")
     folder = tmp_path_factory.mktemp("machines")

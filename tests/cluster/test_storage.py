@@ -1,6 +1,6 @@
 """D2 to D5 on real kernels: storage controllers and a client as virtual machines.
 
-They need a processor core each for some minutes, so they start only where QUORATE_STORAGE_LAB names their laboratory and it is built.
+They need a processor core each for some minutes, so they start only if QUORATE_STORAGE_LAB is set and their image is built.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ pytestmark = pytest.mark.namespaces
 
 @pytest.fixture(scope="module")
 def rounds() -> Iterator[Rounds]:
-    unnamed = "" if os.environ.get("QUORATE_STORAGE_LAB") else "QUORATE_STORAGE_LAB does not name their laboratory"
+    unnamed = "" if os.environ.get("QUORATE_STORAGE_LAB") else "QUORATE_STORAGE_LAB is not set"
     if missing := unnamed or needs():
         pytest.skip(f"rounds of storage takeovers are not run: {missing}")
     machines = Machines(f"test-{os.getpid()}")

@@ -1,17 +1,17 @@
-"""The virtual machines, by the program `lab` of their folder: shelf, c1, c2, client.
-
-The folder is $QUORATE_STORAGE_LAB, else `storage-lab` in $QUORATE_SHARED, else ../shared/storage-lab beside the checkout.
-"""
+"""Drive the virtual machines of `tests/machines/vms`: shelf, c1, c2 and client."""
 
 from __future__ import annotations
 
 import os
 import subprocess
+import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 TOP = Path(__file__).resolve().parents[3]
+BUILD = TOP / "tests/machines/vms/build.sh"
+LAB = (sys.executable, "-I", str(TOP / "tests/machines/vms/lab.py"))
 CONTROLLERS = ("c1", "c2")
 ALL = ("c1", "c2", "client", "shelf")
 COMMAND_SECONDS = 900.0
@@ -27,12 +27,6 @@ def other_than(controller: str) -> str:
     return other
 
 
-def folder() -> Path:
-    if given := os.environ.get("QUORATE_STORAGE_LAB"):
-        return Path(given)
-    return Path(os.environ.get("QUORATE_SHARED") or TOP.parent / "shared") / "storage-lab"
-
-
 def built() -> Path:
     """Where the machines' root and kernel are; `lab` has the same default."""
     return Path(os.environ.get("STORAGE_LAB", "/var/tmp/storage-lab"))
@@ -42,10 +36,8 @@ def needs(*, is_built: bool = True) -> str | None:
     """What is missing for the machines here, as a sentence, or None. `is_built` False: whether they can be built."""
     if os.geteuid() != 0:
         return "the storage laboratory needs root"
-    if not (folder() / "lab").exists():
-        return f"there is no storage laboratory in {folder()}: name its folder with QUORATE_STORAGE_LAB"
     if is_built and not (built() / "base.raw").exists():
-        return f"the storage laboratory is not built yet: run {folder()}/build"
+        return f"the storage laboratory is not built yet: run {BUILD}"
     return None
 
 
@@ -70,15 +62,14 @@ def make_ready() -> None:
 
 def build() -> None:
     """Raises Trouble."""
-    if subprocess.run([folder() / "build"], check=False).returncode:
-        raise Trouble(f"{folder()}/build failed: see above")
+    if subprocess.run([BUILD], check=False).returncode:
+        raise Trouble(f"{BUILD} failed: see above")
 
 
 class Machines:
     """`name`: of this laboratory, where several run on one machine; "": $STORAGE_LAB_NAME."""
 
     def __init__(self, name: str = "") -> None:
-        self._lab = str(folder() / "lab")
         self._environment = {**os.environ, **({"STORAGE_LAB_NAME": name} if name else {})}
 
     def order(self, *words: str) -> None:
@@ -89,7 +80,7 @@ class Machines:
         own = os.sched_getaffinity(0)
         chosen = {sorted(own)[ALL.index(words[1]) % len(own)]} if words[0] in ("up", "on") and len(words) > 1 else own
         done = subprocess.run(
-            [self._lab, *words],
+            [*LAB, *words],
             capture_output=True,
             text=True,
             check=False,
@@ -120,7 +111,7 @@ class Machines:
         """Exit code and all that a shell script there says."""
         try:
             done = subprocess.run(
-                [self._lab, "ssh", machine, script],
+                [*LAB, "ssh", machine, script],
                 input=data or b"",
                 stdout=subprocess.PIPE,
                 stderr=subprocess.STDOUT,

@@ -67,7 +67,7 @@ C
 # 120 s instead of Linux's 30, and hold_limit is half of that: on a busy host a takeover of these machines takes as long.
 _CLIENT = """set -e
 sed -i 's/noop_out_interval = .*/noop_out_interval = 1/; s/noop_out_timeout = .*/noop_out_timeout = 1/' /etc/iscsi/iscsid.conf
-sed 's/fast_io_fail_tmo .*/fast_io_fail_tmo 1/' /laboratory/trials/multipath.conf > /etc/multipath.conf
+sed 's/fast_io_fail_tmo .*/fast_io_fail_tmo 1/' /laboratory/multipath.conf > /etc/multipath.conf
 rule='ACTION=="add", SUBSYSTEM=="scsi", ATTR{type}=="0", ATTR{timeout}="120"'
 echo "$rule" > /etc/udev/rules.d/60-timeout.rules
 udevadm control --reload
