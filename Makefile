@@ -317,7 +317,7 @@ docs: .venv/.ready
 	@$(PYTHON) -Pm quorate.tools.reference.settings docs/configuration.md
 	@$(PYTHON) -Pm quorate.tools.reference.access docs/access.md
 	@$(PYTHON) -Pm quorate.console.api.reference docs/reference/console-api.json docs/console-api.md
-	@$(PYTHON) -Pm quorate.tools.reference.pages share
+	@$(PYTHON) -Pm quorate.cli.man_pages share
 
 pictures: .venv/.ready
 	@$(PYTHON) -m tests.console.pictures docs/pictures

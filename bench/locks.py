@@ -21,11 +21,11 @@ from pathlib import Path
 
 import msgspec
 
+from quorate.arbiter_servers.lock_service import access
 from quorate.host.arbiters import tls
 from quorate.host.arbiters.http import HttpClient
 from quorate.lab.kernel import boottime_ns
 from quorate.model import python
-from quorate.third_party.lock_service import access
 
 PORT = 25480
 TTL_MS = 8_000
@@ -122,10 +122,10 @@ def run(count: int, seconds: float, is_tls: bool) -> None:
     ):
         directory = Path(place)
         path = configure(directory, token, is_tls)
-        from quorate.third_party.lock_service.sqlite_store import SqliteStore
+        from quorate.arbiter_servers.lock_service.sqlite_store import SqliteStore
 
         SqliteStore(directory / "state", is_first=True).close()
-        argv = python.module("quorate.third_party.lock_service.command", "run", "--config", str(path))
+        argv = python.module("quorate.cli.quorate_arbiter", "run", "--config", str(path))
         service = subprocess.Popen(argv, stderr=subprocess.DEVNULL, env={**os.environ, "RUNTIME_DIRECTORY": beside})
         try:
             await_listening(service)

@@ -20,8 +20,8 @@ from bench import size_cibs
 from bench.figures import Figure
 from quorate.model import python
 from quorate.model.ids import SECOND
-from quorate.simulation.random_faults.cluster import PlannedCluster
-from quorate.simulation.random_faults.plan import SeedPlan, SimulatedConfiguration
+from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
+from quorate.simulation.campaigns.random_faults.plan import SeedPlan, SimulatedConfiguration
 
 NODES = ("n1", "n2", "n3")
 LOST = "n2"
@@ -80,7 +80,7 @@ class Cluster:
 def listing(cib: Path) -> tuple[float, float]:
     """Processor seconds and megabytes of `crm configure show`. What this process holds counts as the command's, too (the kernel takes
     over the mark of who starts it), so it comes before the cluster."""
-    argv = python.module("quorate.tools.cli", "crm", "configure", "show")
+    argv = python.module("quorate.tools.pacemaker_commands", "crm", "configure", "show")
     with open(os.devnull, "wb") as nowhere:
         actions = [(os.POSIX_SPAWN_DUP2, nowhere.fileno(), 1)]
         process = os.posix_spawn(sys.executable, argv, {**os.environ, "CIB_file": str(cib)}, file_actions=actions)

@@ -11,7 +11,7 @@ import select
 import socket
 import sys
 
-from quorate import frames
+from quorate.base import frames
 from quorate.host import clock
 from quorate.model.ids import SECOND
 from quorate.model.store import requests

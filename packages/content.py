@@ -19,7 +19,7 @@ import time
 import zipfile
 from pathlib import Path
 
-from quorate.tools.installation.command import SetupWork
+from quorate.cli.setup import SetupWork
 from quorate.tools.installation.places import (
     AGENTS,
     DAEMONS_ELSEWHERE,
@@ -142,7 +142,11 @@ def environment(prefix: Path, again: str) -> None:
     (prefix / "bin").mkdir()
     (prefix / "bin/python3").symlink_to("/usr/bin/python3")
     shutil.copy(TOP / "scripts/quorate-command", prefix / "bin")
-    modules = ("quorate.command", "quorate.third_party.lock_service.command", "quorate.third_party.witness.command")
+    modules = (
+        "quorate.cli.main",
+        "quorate.cli.quorate_arbiter",
+        "quorate.cli.quorate_witness",
+    )
     for name, module in zip(OWN_COMMANDS, modules, strict=True):
         text = LAUNCHER.format(prefix=PREFIX, module=module, first=PYTHONS[0], last=PYTHONS[-1], again=again)
         (prefix / "bin" / name).write_text(text)

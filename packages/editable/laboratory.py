@@ -17,7 +17,7 @@ def __getattr__(name: str) -> object:
 
 
 def arguments(words: list[str], up: list[str]) -> list[str]:
-    from quorate.lab.command import NAME_DEFAULT
+    from quorate.cli.lab import NAME_DEFAULT
 
     return (
         words if not words or words[0] == "list" else [words[0], "--name", up[-1] if up else NAME_DEFAULT, *words[1:]]
@@ -25,8 +25,8 @@ def arguments(words: list[str], up: list[str]) -> list[str]:
 
 
 if __name__ == "__main__":
-    from quorate.host.console import carry_out
-    from quorate.lab.command import lab
+    from quorate.cli.lab import lab
+    from quorate.cli.wrapper import carry_out
     from quorate.lab.lab import left_up
 
     carry_out(lab, arguments(sys.argv[1:], left_up()))

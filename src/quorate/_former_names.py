@@ -16,11 +16,20 @@ if TYPE_CHECKING:
 # Former name -> present name. A row for a package covers the modules in it, and the longest match wins. The parent package of a former
 # name must exist or have a row of its own. Add a row only for a name that a release has used from outside its own process.
 FORMER_NAMES = {
+    "quorate.command": "quorate.cli.main",
     "quorate.courier": "quorate.peer_requests",
+    "quorate.host.supervisor": "quorate.supervisor",
+    "quorate.lab.command": "quorate.cli.lab",
     "quorate.laboratory": "quorate.lab",
+    "quorate.laboratory.command": "quorate.cli.lab",
+    "quorate.third_party": "quorate.arbiter_servers",
+    "quorate.third_party.lock_service.command": "quorate.cli.quorate_arbiter",
+    "quorate.third_party.witness.command": "quorate.cli.quorate_witness",
+    "quorate.tools.cli": "quorate.tools.pacemaker_commands",
     # Only in a checkout: see packages/editable/laboratory.py.
     "laboratory": "quorate.lab",
     "laboratory.bmc": "tests.machines.bmc",
+    "laboratory.command": "quorate.cli.lab",
     "laboratory.confinement": "tests.machines.confinement",
     "laboratory.installation": "tests.machines.installation",
     "laboratory.patroni": "tests.machines.patroni",

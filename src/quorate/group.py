@@ -38,7 +38,7 @@ from types import TracebackType
 
 import msgspec
 
-from quorate import frames
+from quorate.base import frames
 from quorate.host import places
 from quorate.model import settings
 from quorate.model.engine import applications

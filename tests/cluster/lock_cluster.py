@@ -14,12 +14,12 @@ from pathlib import Path
 
 import pytest
 
+from quorate.arbiter_servers.lock_service.access import new_token, token_hash
 from quorate.lab import Laboratory, LaboratoryError
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import FLOATING, Configuration, QuorateStack, StackError, web_server_files
 from quorate.lab.stacks.configuration import address, power, primitive, server
 from quorate.lab.stacks.quorate import BIN
-from quorate.third_party.lock_service.access import new_token, token_hash
 from tests.contract.lock_service import write_certificate
 
 NODES = ("n1", "n2")
@@ -87,7 +87,7 @@ class LockCluster:
         text, mode = plan.files["/etc/quorate/quorate.toml"]
         shared, own = service_files(plan.address(ARBITER), store, longest_ms)
         files = {**plan.files, **shared, "/etc/quorate/quorate.toml": (text + arbiters, mode)}
-        serve = f"{BIN}/python -m quorate.third_party.lock_service.command run"
+        serve = f"{BIN}/python -m quorate.cli.quorate_arbiter run"
         # etcd may not listen yet when the service starts, which then ends with a sentence; a service manager starts it again
         serve = f"{ETCD} & while :; do {serve}; sleep 0.3; done" if store == "etcd" else f"exec {serve}"
         start = (

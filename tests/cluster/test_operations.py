@@ -20,10 +20,10 @@ from pathlib import Path
 
 import pytest
 
+from quorate.arbiter_servers.lock_service.access import new_token, token_hash
 from quorate.lab import Laboratory, LaboratoryError
 from quorate.lab.stacks import FLOATING, QuorateStack, StackError
 from quorate.lab.stacks.quorate import BIN
-from quorate.third_party.lock_service.access import new_token, token_hash
 from tests.contract.lock_service import write_certificate
 
 pytestmark = pytest.mark.namespaces
@@ -59,7 +59,7 @@ time.time = lambda: _time() - 300 * os.path.exists("{OWN}/behind")
 """
 BOOT = f"""\
 mount -t tmpfs tmpfs /root
-case $(uname -n) in {LOCKS}) exec {BIN}/python -m quorate.third_party.lock_service.command run;; esac
+case $(uname -n) in {LOCKS}) exec {BIN}/python -m quorate.cli.quorate_arbiter run;; esac
 i=$(uname -n | tr -d n)
 for k in 0 1; do ip address add 10.$k.0.$i/24 dev eth$k; done
 mkdir -p {DISKS}

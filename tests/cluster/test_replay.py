@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from quorate.analysis.replay import command
 from quorate.analysis.replay.player import Player
 from quorate.analysis.replay.sources import find
+from quorate.cli import replay
 from quorate.lab.kernel import boottime_ns
 
 from .web_cluster import NODES, Cluster
@@ -62,7 +62,7 @@ def test_a_takeover_is_played_again(cluster: Cluster, tmp_path: Path) -> None:
             events = sum(1 for _ in player.steps())
             assert events > 50 and not player.problem
             assert player.differing == 0
-    text = "\n".join(command.lines(tmp_path, None, others[0], None))
+    text = "\n".join(replay.lines(tmp_path, None, others[0], None))
     assert f"{serving}  absent" in text and f"{serving} is fenced" in text
 
 

@@ -26,7 +26,7 @@ def cluster() -> Iterator[ThirdPartyCluster]:
     made = ThirdPartyCluster(
         WITNESS,
         with_witness_switches(),
-        f"{BIN}/python -m quorate.third_party.witness.command run",
+        f"{BIN}/python -m quorate.cli.quorate_witness run",
         files=shared,
         node_files=own,
     )

@@ -11,12 +11,12 @@ from contextlib import contextmanager
 
 import pytest
 
+from quorate.arbiter_servers.lock_service.access import new_token, token_hash
 from quorate.lab import Laboratory, LaboratoryError
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import FLOATING, Configuration, QuorateStack, StackError, web_server_files
 from quorate.lab.stacks.configuration import address, power, primitive, server
 from quorate.lab.stacks.quorate import BIN
-from quorate.third_party.lock_service.access import new_token, token_hash
 from tests.machines import ROOT
 from tests.waiting import until
 

@@ -18,7 +18,7 @@ from typing import Any
 
 import pytest
 
-from quorate.tools import cli
+from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import captured
 from tests.conformance.shared import has_judge, judge, recorded
 
@@ -47,7 +47,7 @@ def run(vector: dict[str, Any], cibs: Path, compare: ModuleType, place: Path) ->
     }
     environ |= {key: value.replace("@DIR@", folder) for key, value in vector.get("env", {}).items()}
     call, out, err = captured(name, *arguments, environ=environ, stdin=stdin.encode(), cwd=folder)
-    code = cli.execute(call)
+    code = pacemaker_commands.execute(call)
     left = {
         each.name: compare.neutral(each.read_text(errors="replace"), folder)
         for each in sorted(work.iterdir())

@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from quorate.tools.cli.crm_simulate import main
 from quorate.tools.invocation import Invocation
+from quorate.tools.pacemaker_commands.crm_simulate import main
 from tests.conformance.shared import has_judge, judge, shared
 
 FLOOR = Path(__file__).with_name("scheduler_floor.json")

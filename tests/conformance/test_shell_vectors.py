@@ -15,7 +15,7 @@ from typing import Any
 
 import pytest
 
-from quorate.tools import cli
+from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import captured
 from tests.conformance.shared import recorded
 
@@ -64,7 +64,7 @@ def run(vector: dict[str, Any], initial: str, place: Path) -> tuple[int, str, st
         stdin=(vector.get("stdin") or "").replace("<DIR>", str(place)).encode(),
         cwd=str(place),
     )
-    return cli.execute(call), out.getvalue(), cib.read_text()
+    return pacemaker_commands.execute(call), out.getvalue(), cib.read_text()
 
 
 def _skip_unless_recorded(what: str, count: int) -> Path:
@@ -112,7 +112,7 @@ def test_what_is_shown_can_be_loaded(tmp_path: Path, capsys: pytest.CaptureFixtu
         vector = {**vector, "files": {"F1": vector["input"]}}
         code, _, after = run(vector, base, scratch)
         shown = captured("crm", "configure", "show", environ={"CIB_file": str(scratch / "cib.xml")})
-        assert cli.execute(shown[0]) == 0
+        assert pacemaker_commands.execute(shown[0]) == 0
         same = meaning(configuration(after)) == meaning(configuration(vector["configuration"]))
         reached["runs"] += 1
         reached["configuration"] += same and (code == 0) == (vector["rc"] == 0)

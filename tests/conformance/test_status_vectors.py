@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.tools import cli
+from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import captured
 from quorate.tools.monitor import output_schema
 from tests.conformance.shared import recorded
@@ -43,7 +43,7 @@ def measure(place: Path) -> dict[str, dict[str, int]]:
             argv = [path if word == "CIB" else word for word in run["argv"]]
             call, out, _ = captured(argv[0], *argv[1:], environ={"CIB_file": path, "TZ": "UTC"})
             try:
-                code = cli.execute(call)
+                code = pacemaker_commands.execute(call)
             except Exception as error:  # counted as a difference; the floor tells
                 code = f"{type(error).__name__}: {error}"
             kind = "crm_mon xml" if argv[0] == "crm_mon" and "--output-as=xml" in argv else argv[0]

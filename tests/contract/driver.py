@@ -22,9 +22,9 @@ from quorate.model.engine import group
 from quorate.model.ids import SECOND, NodeId
 from quorate.model.settings import ConfiguredNode, Quorum, UdpLink
 from quorate.model.settings.agreed import Agreed
-from quorate.simulation.group import EngineNode, engine_configuration
-from quorate.simulation.group_changes import NETWORKS
-from quorate.simulation.group_changes import agreed as agreed_settings
+from quorate.simulation.campaigns.group.changes import NETWORKS
+from quorate.simulation.campaigns.group.changes import agreed as agreed_settings
+from quorate.simulation.campaigns.group.cluster import EngineNode, engine_configuration
 from quorate.simulation.network import Network
 from quorate.simulation.world import World
 from tests.ports import free_port

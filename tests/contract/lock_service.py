@@ -18,8 +18,8 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
+from quorate.arbiter_servers.lock_service.access import new_token, token_hash
 from quorate.host import clock
-from quorate.third_party.lock_service.access import new_token, token_hash
 from tests.ports import free_port
 from tests.waiting import PATIENCE_SECONDS, make_punctual, until
 
@@ -121,10 +121,10 @@ class LockServiceProcess:
         """`before`: words in front of the command (unshare). Returns when it answers."""
         state = self.directory / "state"
         if is_first and not state.exists():
-            from quorate.third_party.lock_service.sqlite_store import SqliteStore
+            from quorate.arbiter_servers.lock_service.sqlite_store import SqliteStore
 
             SqliteStore(state, is_first=True).close()
-        program = ["-c", self.program] if self.program else ["-m", "quorate.third_party.lock_service.command"]
+        program = ["-c", self.program] if self.program else ["-m", "quorate.cli.quorate_arbiter"]
         argv = [*before, sys.executable, *program, "run", "--config", str(self.config)]
         self.run.mkdir(exist_ok=True)
         with open(self.log, "ab") as log:

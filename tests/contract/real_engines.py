@@ -12,7 +12,7 @@ from collections.abc import Callable
 from pathlib import Path
 from types import TracebackType
 
-from quorate import frames
+from quorate.base import frames
 from quorate.host import clock
 from quorate.host.sockets import connect
 from quorate.host.stamp import StampWriter

@@ -19,7 +19,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from quorate.command import quorate
+from quorate.cli.main import quorate
 from quorate.host import clock
 from quorate.host.manager_client import ask
 from quorate.host.sockets.exchange import NotRunning

@@ -15,8 +15,8 @@ from pathlib import Path
 
 import pytest
 
-from quorate import frames
 from quorate import group as groups
+from quorate.base import frames
 from quorate.host import clock
 from quorate.host.engine.local_socket import CONNECTIONS_MAX
 from quorate.model.engine import applications, group

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from quorate.command import quorate
+from quorate.cli.main import quorate
 from quorate.host.engine.seal import Seal
 from quorate.model.engine import group, wire
 from quorate.model.files import authkey

@@ -15,10 +15,10 @@ from pathlib import Path
 
 import pytest
 
+from quorate.arbiter_servers.lock_service.config import Etcd
+from quorate.arbiter_servers.lock_service.etcd_store import EtcdStore
+from quorate.arbiter_servers.lock_service.store import Batch, Contents, StoreError
 from quorate.core.locks import Lock
-from quorate.third_party.lock_service.config import Etcd
-from quorate.third_party.lock_service.etcd_store import EtcdStore
-from quorate.third_party.lock_service.store import Batch, Contents, StoreError
 from tests.ports import free_port
 from tests.waiting import PATIENCE_SECONDS, until
 

@@ -446,7 +446,7 @@ def test_options_that_cannot_be_used_are_named(
 
 
 def _command(*arguments: str) -> subprocess.CompletedProcess[str]:
-    argv = [sys.executable, "-m", "quorate.third_party.lock_service.command", *arguments]
+    argv = [sys.executable, "-m", "quorate.cli.quorate_arbiter", *arguments]
     return subprocess.run(
         argv, capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False, env={"PYTHONPATH": str(SOURCE)}
     )

@@ -118,7 +118,7 @@ whole = LockTable.__init__
 def forgetful(self, **fields):
     whole(self, **{**fields, "locks": (), "settle_ms": 0})
 LockTable.__init__ = forgetful
-from quorate.third_party.lock_service.command import main
+from quorate.cli.quorate_arbiter import main
 main(sys.argv[1:])
 """
 

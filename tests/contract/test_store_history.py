@@ -17,7 +17,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from quorate import frames
+from quorate.base import frames
 from quorate.host import clock
 from quorate.host.manager_client import ask
 from quorate.host.sockets.exchange import NotRunning

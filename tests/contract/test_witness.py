@@ -16,11 +16,11 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from quorate.arbiter_servers.lock_service import access
+from quorate.arbiter_servers.lock_service.sqlite_store import SqliteStore
 from quorate.host import clock
 from quorate.host.arbiters.witness import Driver, NodeFacts
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Operation, Question, Verdict
-from quorate.third_party.lock_service import access
-from quorate.third_party.lock_service.sqlite_store import SqliteStore
 from tests.ports import free_port
 from tests.unit.arbiters.surroundings import surroundings
 from tests.waiting import PATIENCE_SECONDS, come, make_punctual, until
@@ -75,7 +75,7 @@ class Service:
 
     def start(self) -> None:
         environment = dict(os.environ, QUORATE_FENCE_PATH=str(self.directory), RUNTIME_DIRECTORY=str(self.directory))
-        argv = [sys.executable, "-m", "quorate.third_party.witness.command", "run", "--config", str(self.file)]
+        argv = [sys.executable, "-m", "quorate.cli.quorate_witness", "run", "--config", str(self.file)]
         with open(self.directory / "log", "ab") as log:
             self.process = subprocess.Popen(argv, stderr=log, env=environment)
         make_punctual(self.process.pid)
@@ -190,7 +190,7 @@ def test_exactly_one_side_goes_on_and_the_losers_power_is_cut(service: Service) 
 
     asyncio.run(scenario())
     told = subprocess.run(
-        [sys.executable, "-m", "quorate.third_party.witness.command", "show", "--config", str(service.file)],
+        [sys.executable, "-m", "quorate.cli.quorate_witness", "show", "--config", str(service.file)],
         capture_output=True,
         text=True,
         timeout=PATIENCE_SECONDS,
@@ -406,7 +406,7 @@ def test_a_stopped_witness_is_silent_in_time_and_grants_nothing_late(service: Se
 
 def test_check_and_a_second_process_say_what_is_wrong(service: Service) -> None:
     service.start()
-    command = [sys.executable, "-m", "quorate.third_party.witness.command"]
+    command = [sys.executable, "-m", "quorate.cli.quorate_witness"]
     environment = dict(os.environ, QUORATE_FENCE_PATH=str(service.directory))
     checked = subprocess.run(
         [*command, "check", "--config", str(service.file)],

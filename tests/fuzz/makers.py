@@ -19,7 +19,9 @@ from typing import Any
 
 import msgspec
 
-from quorate import frames
+from quorate.arbiter_servers.lock_service import config as lock_config
+from quorate.arbiter_servers.witness import config as witness_config
+from quorate.base import frames
 from quorate.core.arbitration import disk_format
 from quorate.core.recording import moments
 from quorate.core.replication import state
@@ -35,8 +37,6 @@ from quorate.model.settings import OPTIONS
 from quorate.model.state import files
 from quorate.model.state.console import Scope
 from quorate.peer_requests.visitors import sessions
-from quorate.third_party.lock_service import config as lock_config
-from quorate.third_party.witness import config as witness_config
 
 from .decoder_table import ARGUMENTS, CIB, HEADER, KEY, SETTINGS
 from .values import (

@@ -17,7 +17,7 @@ import msgspec
 from lxml import etree
 
 import quorate
-from quorate import kernel
+from quorate.base import kernel
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.manager import Manager, ManagerConfiguration
@@ -31,8 +31,8 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol, remote
 from quorate.model.settings import Settings
 from quorate.model.untrusted import decode_msgpack
+from quorate.simulation.campaigns.daily import configuration
 from quorate.simulation.cluster import SimulatedCluster
-from quorate.simulation.daily import configuration
 from quorate.simulation.node import SimulatedNode
 from quorate.simulation.updaters import Doings, SimulatedUpdater, updates_of
 from quorate.simulation.world import World

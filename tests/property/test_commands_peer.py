@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
-from quorate.tools import cli
+from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import captured
 from quorate.tools.monitor import output_schema
 from tests.property.cluster_shapes import shaped
@@ -188,7 +188,7 @@ def peers(line: list[str], file: Path) -> tuple[int, str]:
 
 def ours(line: list[str], file: Path) -> tuple[int, str]:
     call, out, _ = captured(*line, environ={"CIB_file": str(file), "TZ": "UTC"}, cwd=str(file.parent))
-    return cli.execute(call), out.getvalue()
+    return pacemaker_commands.execute(call), out.getvalue()
 
 
 @pytest.mark.parametrize("command", [crm_mon, crm_resource, crm_attribute, cibadmin, crm_ticket])

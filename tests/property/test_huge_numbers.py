@@ -20,7 +20,7 @@ from quorate.model.options.resource import FENCING_OPTIONS, OPERATION_OPTIONS, R
 from quorate.model.time import parse_duration, parse_interval_ms
 from quorate.model.values import INTEGER_MAX, parse_integer, parse_score
 from quorate.model.words import SaidError
-from quorate.simulation.life.cluster import AdministeredCluster
+from quorate.simulation.campaigns.life.cluster import AdministeredCluster
 from quorate.simulation.world import World
 from quorate.tools.failure import CommandFailed
 from quorate.tools.simulate.injection import parse_failure

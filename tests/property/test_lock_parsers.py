@@ -15,13 +15,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from quorate.arbiter_servers.lock_service import api
+from quorate.arbiter_servers.lock_service.access import AccessDenied, Tokens, plain_client
+from quorate.arbiter_servers.lock_service.config import PlainClient, TokenClient, example, parse
 from quorate.host.arbiters.http import HttpClient, HttpError
 from quorate.host.arbiters.lock import told_in, verdict_of
 from quorate.model.arbiters import Operation, Question, Verdict
 from quorate.model.settings import SettingsError
-from quorate.third_party.lock_service import api
-from quorate.third_party.lock_service.access import AccessDenied, Tokens, plain_client
-from quorate.third_party.lock_service.config import PlainClient, TokenClient, example, parse
 from tests.waiting import PATIENCE_SECONDS
 
 AGENT = Path(__file__).resolve().parents[2] / "agents/resource/quorate/lock"

@@ -8,9 +8,9 @@ import msgspec
 from hypothesis import given
 from hypothesis import strategies as st
 
+from quorate.arbiter_servers.witness.api import PowerAsk, WitnessRequest, WrittenState
 from quorate.core.witness import NodeState, Side, Witness
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.third_party.witness.api import PowerAsk, WitnessRequest, WrittenState
 
 NODES = ("n1", "n2", "n3")
 names = st.sampled_from(NODES)

@@ -9,9 +9,9 @@ from quorate.core.corosync import interface
 from quorate.core.corosync.machine import CorosyncGroup
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, NodeId
+from quorate.simulation.campaigns.group.checkers import GroupChecker, ViewKey, _Run
+from quorate.simulation.campaigns.group.cluster import SOCKET_DELAY_NS, GroupCluster, Listener, StubManager
 from quorate.simulation.engines.corosync import SimulatedCorosync
-from quorate.simulation.group import SOCKET_DELAY_NS, GroupCluster, Listener, StubManager
-from quorate.simulation.group_checkers import GroupChecker, ViewKey, _Run
 from quorate.simulation.network import Network
 from quorate.simulation.world import Computer, World
 

@@ -17,7 +17,7 @@ from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
 from quorate.simulation.cluster import FenceDevice, SimulatedCluster
-from quorate.simulation.daily.idle import busy
+from quorate.simulation.idle import busy
 from quorate.simulation.node import WALL_EPOCH
 from quorate.simulation.observers import Observer
 from quorate.simulation.services import OCF_OK, OCF_PROMOTED, plain

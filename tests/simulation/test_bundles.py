@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from quorate.analysis.planted import BUGS
 from quorate.analysis.proof.proof import prove
 from quorate.analysis.proof.verdicts import Word
 from quorate.analysis.shell import crm
-from quorate.simulation.daily.campaign import hunt, run_seed
+from quorate.simulation.campaigns.daily.campaign import hunt, run_seed
+from quorate.simulation.campaigns.daily.mutants import BUGS
 
 from .proved import cib, device, service, settings
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.settings import changes
-from quorate.simulation.daily import idle
-from quorate.simulation.life.cluster import AdministeredCluster
-from quorate.simulation.life.run import LOCK
+from quorate.simulation import idle
+from quorate.simulation.campaigns.life.cluster import AdministeredCluster
+from quorate.simulation.campaigns.life.run import LOCK
 from quorate.simulation.world import World
 
 

@@ -11,12 +11,12 @@ from quorate.core import effects as fx
 from quorate.core.manager.signs import ATTRIBUTE, Sign, written
 from quorate.model.entries import Position
 from quorate.model.ids import SECOND
+from quorate.simulation.campaigns.random_faults.campaign import hunt, plan_for, run_seed
+from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
+from quorate.simulation.campaigns.random_faults.mutants import MUTANTS
+from quorate.simulation.campaigns.random_faults.plan import SeedPlan
+from quorate.simulation.campaigns.random_faults.scenarios import ALL_FAULTS
 from quorate.simulation.cluster import LINKS
-from quorate.simulation.mutants import MUTANTS
-from quorate.simulation.random_faults.campaign import hunt, plan_for, run_seed
-from quorate.simulation.random_faults.cluster import PlannedCluster
-from quorate.simulation.random_faults.plan import SeedPlan
-from quorate.simulation.random_faults.scenarios import ALL_FAULTS
 
 from . import hash_seeds
 
@@ -148,6 +148,9 @@ def test_a_supervisor_gives_up_on_a_manager_that_fails_again_and_again():
 
 
 def test_the_same_seed_gives_the_same_trace_under_any_hash_seed():
-    program = "from quorate.simulation.random_faults.campaign import run_seed; o = run_seed(2); print(o.digest, o.steps, o.violation)"
+    program = (
+        "from quorate.simulation.campaigns.random_faults.campaign import run_seed; "
+        "o = run_seed(2); print(o.digest, o.steps, o.violation)"
+    )
     answers = hash_seeds.outputs(program)
     assert len(answers) == 1, answers

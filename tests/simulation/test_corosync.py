@@ -12,8 +12,8 @@ from quorate.core.corosync import machine, messages
 from quorate.core.corosync.machine import CorosyncGroup
 from quorate.core.corosync.messages import Outgoing
 from quorate.model.ids import NO_VIEW, ViewId
+from quorate.simulation.campaigns.group.run import GroupRun, run_group
 from quorate.simulation.engines.corosync import SimulatedCorosync
-from quorate.simulation.group_run import GroupRun, run_group
 
 from . import hash_seeds
 from .corosync_group import CorosyncCluster
@@ -35,7 +35,7 @@ def test_invariants_hold(seed: int, nodes: int) -> None:
 
 def test_the_same_seed_gives_the_same_trace_under_any_hash_seed() -> None:
     program = (
-        "from quorate.simulation.group_run import run_group; from tests.simulation.corosync_group import CorosyncCluster; "
+        "from quorate.simulation.campaigns.group.run import run_group; from tests.simulation.corosync_group import CorosyncCluster; "
         "r = run_group(5, 5, make_cluster=CorosyncCluster); print(r.digest, r.steps, r.views)"
     )
     assert len(hash_seeds.outputs(program)) == 1

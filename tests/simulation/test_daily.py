@@ -8,15 +8,15 @@ import sys
 
 import pytest
 
-from quorate.analysis.planted import BUGS
 from quorate.analysis.shell import crm
 from quorate.model.ids import SECOND
 from quorate.model.settings import Settings
+from quorate.simulation.campaigns.daily import configuration
+from quorate.simulation.campaigns.daily.campaign import hunt, play
+from quorate.simulation.campaigns.daily.configuration import Piece, document, primitive
+from quorate.simulation.campaigns.daily.mutants import BUGS
+from quorate.simulation.campaigns.daily.run import Day
 from quorate.simulation.cluster import SimulatedCluster
-from quorate.simulation.daily import configuration
-from quorate.simulation.daily.campaign import hunt, play
-from quorate.simulation.daily.configuration import Piece, document, primitive
-from quorate.simulation.daily.run import Day
 from quorate.simulation.world import World
 
 QUICK_BUGS = (
@@ -31,8 +31,8 @@ QUICK_BUGS = (
 )
 ONE_DAY = """
 from quorate.analysis.shell import crm
-from quorate.simulation.daily.campaign import play
-from quorate.simulation.daily.run import Day
+from quorate.simulation.campaigns.daily.campaign import play
+from quorate.simulation.campaigns.daily.run import Day
 print([(seed, outcome.digest, outcome.steps) for seed in (3, 8, 117) for outcome in [play(Day(seed, crm))]])
 """
 

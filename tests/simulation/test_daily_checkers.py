@@ -12,13 +12,13 @@ from lxml import etree
 from quorate.analysis.shell import crm
 from quorate.core import effects as fx
 from quorate.model.ids import SECOND
-from quorate.simulation.daily import idle
-from quorate.simulation.daily.checkers import SETTLED_NS, Frozen
-from quorate.simulation.daily.configuration import Piece, blocking, database, document, plain, primitive, slow
-from quorate.simulation.daily.defences import COPIED, INSISTING
-from quorate.simulation.daily.expected import returns_soon
-from quorate.simulation.daily.run import Day
-from quorate.simulation.daily.scenarios import cut_off
+from quorate.simulation import idle
+from quorate.simulation.campaigns.daily.checkers import SETTLED_NS, Frozen
+from quorate.simulation.campaigns.daily.configuration import Piece, blocking, database, document, plain, primitive, slow
+from quorate.simulation.campaigns.daily.defences import COPIED, INSISTING
+from quorate.simulation.campaigns.daily.run import Day
+from quorate.simulation.campaigns.daily.scenarios import cut_off
+from quorate.simulation.expected import returns_soon
 from quorate.simulation.ground_truth import RunningAction, RunningService
 from quorate.simulation.world import Violation
 

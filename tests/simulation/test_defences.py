@@ -12,13 +12,13 @@ from quorate.core.arbitration.lines import ArbiterLine
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.quorum.last_man import text_in
 from quorate.model.ids import SECOND
-from quorate.simulation.mutants import MUTANTS
-from quorate.simulation.random_faults.campaign import hunt, plan_for, play
-from quorate.simulation.random_faults.cluster import PlannedCluster
-from quorate.simulation.random_faults.pairs import Script, run_script, scripts
-from quorate.simulation.random_faults.plan import RECIPES, Recipe, SeedPlan, one_service
-from quorate.simulation.random_faults.scenarios import ARBITER_FAULTS
-from quorate.simulation.random_faults.who_serves import cell
+from quorate.simulation.campaigns.random_faults.campaign import hunt, plan_for, play
+from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
+from quorate.simulation.campaigns.random_faults.mutants import MUTANTS
+from quorate.simulation.campaigns.random_faults.pairs import Script, run_script, scripts
+from quorate.simulation.campaigns.random_faults.plan import RECIPES, Recipe, SeedPlan, one_service
+from quorate.simulation.campaigns.random_faults.scenarios import ARBITER_FAULTS
+from quorate.simulation.campaigns.random_faults.who_serves import cell
 
 from .schedules import Schedule
 

@@ -6,9 +6,9 @@ import pytest
 
 from quorate.analysis.shell import crm
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.simulation.daily.configuration import Piece, document, primitive
-from quorate.simulation.daily.run import Day
-from quorate.simulation.daily.scenarios import returns
+from quorate.simulation.campaigns.daily.configuration import Piece, document, primitive
+from quorate.simulation.campaigns.daily.run import Day
+from quorate.simulation.campaigns.daily.scenarios import returns
 from quorate.simulation.node import SimulatedNode
 
 WAYS = {

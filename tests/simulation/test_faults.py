@@ -9,10 +9,12 @@ import random
 import pytest
 
 from quorate.model.ids import SECOND
-from quorate.simulation import faults
+from quorate.simulation import faults, idle
+from quorate.simulation.campaigns.daily.checkers import Owners
+from quorate.simulation.campaigns.life.cluster import cib_of, first_settings
+from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
+from quorate.simulation.campaigns.random_faults.plan import SeedPlan
 from quorate.simulation.cluster import SimulatedCluster
-from quorate.simulation.daily import idle
-from quorate.simulation.daily.checkers import Owners
 from quorate.simulation.engines import MakeEngine
 from quorate.simulation.engines.corosync_node import CorosyncEngines
 from quorate.simulation.engines.heartbeat import HeartbeatEngines
@@ -20,9 +22,6 @@ from quorate.simulation.engines.views_node import ViewsEngines
 from quorate.simulation.faults import Fault, NodeFault
 from quorate.simulation.faults.nodes import PowerCut
 from quorate.simulation.faults.table import FAULTS, Campaign, Needs
-from quorate.simulation.life.cluster import cib_of, first_settings
-from quorate.simulation.random_faults.cluster import PlannedCluster
-from quorate.simulation.random_faults.plan import SeedPlan
 from quorate.simulation.world import World
 
 

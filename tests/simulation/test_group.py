@@ -11,10 +11,10 @@ from quorate.core.messaging.interface import PacketReceived, SendPacket
 from quorate.model.engine import group, wire
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
 from quorate.model.words.reports import sentence
-from quorate.simulation.group import GroupCluster
-from quorate.simulation.group_run import run_group
-from quorate.simulation.group_token import run_token
-from quorate.simulation.mutants_group import MUTANTS, GroupMutant
+from quorate.simulation.campaigns.group.cluster import GroupCluster
+from quorate.simulation.campaigns.group.mutants import MUTANTS, GroupMutant
+from quorate.simulation.campaigns.group.run import run_group
+from quorate.simulation.campaigns.group.token import run_token
 
 from . import hash_seeds
 
@@ -67,9 +67,7 @@ def test_a_token_that_adapts_loses_nobody_who_runs(seed: int) -> None:
 
 
 def test_the_same_seed_gives_the_same_trace_under_any_hash_seed() -> None:
-    program = (
-        "from quorate.simulation.group_run import run_group; r = run_group(5, 5); print(r.digest, r.steps, r.views)"
-    )
+    program = "from quorate.simulation.campaigns.group.run import run_group; r = run_group(5, 5); print(r.digest, r.steps, r.views)"
     assert len(hash_seeds.outputs(program)) == 1
 
 

@@ -7,7 +7,7 @@ import os
 import pytest
 
 from quorate.model.ids import SECOND
-from quorate.simulation.group_changes import ChangingCluster, agreed, run_changes
+from quorate.simulation.campaigns.group.changes import ChangingCluster, agreed, run_changes
 
 SEEDS = int(os.environ.get("QUORATE_GROUP_SEEDS", "1"))
 

@@ -10,9 +10,9 @@ from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.cib.held_tickets import ATTRIBUTE
 from quorate.model.ids import SECOND
-from quorate.simulation.daily.campaign import play
-from quorate.simulation.daily.configuration import Piece, document, primitive
-from quorate.simulation.daily.run import Day
+from quorate.simulation.campaigns.daily.campaign import play
+from quorate.simulation.campaigns.daily.configuration import Piece, document, primitive
+from quorate.simulation.campaigns.daily.run import Day
 from tests.build import cib
 
 WALL = 1_700_000_000  # of the simulator when it begins

@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from quorate.analysis.incidents.command import of_incident
 from quorate.analysis.incidents.facts import FactReader
 from quorate.analysis.replay.sources import find
+from quorate.cli.explain import of_incident
 from quorate.model.ids import SECOND
 from quorate.tools.history.incidents.account import Incident, IncidentCause, incidents
 

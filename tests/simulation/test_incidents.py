@@ -8,14 +8,14 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from quorate.analysis.incidents.command import of_incident
 from quorate.analysis.replay.terminal import day
-from quorate.command import quorate
+from quorate.cli.explain import of_incident
+from quorate.cli.main import quorate
 from quorate.core.events import ServiceNews
 from quorate.model.ids import SECOND
+from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
+from quorate.simulation.campaigns.random_faults.plan import SeedPlan
 from quorate.simulation.node import WALL_EPOCH
-from quorate.simulation.random_faults.cluster import PlannedCluster
-from quorate.simulation.random_faults.plan import SeedPlan
 
 from .taped import Tapes
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from quorate.analysis.shell import crm
 from quorate.model.ids import SECOND
 from quorate.model.settings import Settings
+from quorate.simulation.campaigns.daily.configuration import Piece, document, primitive
 from quorate.simulation.cluster import SimulatedCluster
-from quorate.simulation.daily.configuration import Piece, document, primitive
 from quorate.simulation.world import World
 
 from .test_started_anew import SETTINGS

@@ -8,20 +8,20 @@ import pytest
 from quorate.model.ids import SECOND
 from quorate.model.settings.agreed import Agreed
 from quorate.model.settings.changes import arbiter_removed, node_added, options_set
-from quorate.simulation.campaigns import first_caught
-from quorate.simulation.daily import idle
-from quorate.simulation.life import away_scenarios
-from quorate.simulation.life.campaign import life_of, run_seed
-from quorate.simulation.life.cluster import LOOK_NS, AdministeredCluster, address, first_settings
-from quorate.simulation.life.planted import BUGS
-from quorate.simulation.life.run import LOCK, worst_sides
-from quorate.simulation.life.scenarios import ACTS
+from quorate.simulation import idle
+from quorate.simulation.campaigns.life import away_scenarios
+from quorate.simulation.campaigns.life.campaign import life_of, run_seed
+from quorate.simulation.campaigns.life.cluster import LOOK_NS, AdministeredCluster, address, first_settings
+from quorate.simulation.campaigns.life.mutants import BUGS
+from quorate.simulation.campaigns.life.run import LOCK, worst_sides
+from quorate.simulation.campaigns.life.scenarios import ACTS
+from quorate.simulation.campaigns.runner import first_caught
 from quorate.simulation.world import World
 
 from .hash_seeds import outputs
 
 TWO_LIVES = """
-from quorate.simulation.life.campaign import run_seed
+from quorate.simulation.campaigns.life.campaign import run_seed
 print([(seed, outcome.digest) for seed in (2, 5) for outcome in [run_seed(seed)]])
 """
 

@@ -7,8 +7,8 @@ import pytest
 
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.settings import changes
-from quorate.simulation.daily import idle
-from quorate.simulation.life.cluster import AdministeredCluster
+from quorate.simulation import idle
+from quorate.simulation.campaigns.life.cluster import AdministeredCluster
 from quorate.simulation.world import World
 
 NODES = ("n1", "n2")

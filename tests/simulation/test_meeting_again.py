@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.simulation.random_faults.cluster import PlannedCluster
-from quorate.simulation.random_faults.pairs import plan_of
-from quorate.simulation.random_faults.plan import one_service
+from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
+from quorate.simulation.campaigns.random_faults.pairs import plan_of
+from quorate.simulation.campaigns.random_faults.plan import one_service
 
 SWITCH_MS = 9_000
 

@@ -7,8 +7,8 @@ import pytest
 
 from quorate.core.quorum.conditions import Presence
 from quorate.model.ids import SECOND
-from quorate.simulation.random_faults.cluster import PlannedCluster
-from quorate.simulation.random_faults.plan import RECIPES, Recipe, SeedPlan, one_service
+from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
+from quorate.simulation.campaigns.random_faults.plan import RECIPES, Recipe, SeedPlan, one_service
 
 
 @pytest.mark.parametrize(("value", "presence"), [("ture", Presence.LOST), ("False", Presence.LAPSED)])

@@ -10,8 +10,8 @@ from quorate.core.membership.path_mtu import SMALLER_SIZES
 from quorate.core.messaging.mtu_probes import _probe
 from quorate.model.engine import group, wire
 from quorate.model.ids import NodeId
-from quorate.simulation.group import GroupCluster
-from quorate.simulation.group_mtu import run_mtu
+from quorate.simulation.campaigns.group.cluster import GroupCluster
+from quorate.simulation.campaigns.group.mtu import run_mtu
 
 from .test_group import diagnoses, listened, settle_ms, together
 

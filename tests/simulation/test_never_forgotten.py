@@ -8,9 +8,9 @@ import pytest
 from quorate.analysis.shell import crm
 from quorate.model.cib.holdings import held
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.simulation.daily import idle
-from quorate.simulation.daily.configuration import Piece, document, primitive
-from quorate.simulation.daily.run import Day
+from quorate.simulation import idle
+from quorate.simulation.campaigns.daily.configuration import Piece, document, primitive
+from quorate.simulation.campaigns.daily.run import Day
 
 NAMES = ["n1", "n2", "n3"]
 NODE = ("node maintenance {node}", "node ready {node}")

@@ -12,11 +12,11 @@ from quorate.core.manager.clients.status_page import StatusPage
 from quorate.core.manager.updating import Updating
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
+from quorate.simulation.campaigns.daily.checkers import Owners
+from quorate.simulation.campaigns.life.cluster import cib_of, first_settings
 from quorate.simulation.cluster import SimulatedCluster
-from quorate.simulation.daily.checkers import Owners
 from quorate.simulation.engines.views_node import ViewsEngines
 from quorate.simulation.faults.nodes import PowerCut
-from quorate.simulation.life.cluster import cib_of, first_settings
 from quorate.simulation.observers import Observer
 from quorate.simulation.world import Violation, World
 

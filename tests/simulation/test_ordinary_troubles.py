@@ -6,14 +6,14 @@ import json
 
 import pytest
 
-from quorate.analysis.planted import BUGS
 from quorate.analysis.shell import crm
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
-from quorate.simulation.daily import untold
-from quorate.simulation.daily.campaign import hunt, play
-from quorate.simulation.daily.configuration import Piece, document, primitive
-from quorate.simulation.daily.run import Day
+from quorate.simulation.campaigns.daily import untold
+from quorate.simulation.campaigns.daily.campaign import hunt, play
+from quorate.simulation.campaigns.daily.configuration import Piece, document, primitive
+from quorate.simulation.campaigns.daily.mutants import BUGS
+from quorate.simulation.campaigns.daily.run import Day
 from quorate.simulation.engines.views import Views
 from quorate.simulation.world import Violation
 

@@ -6,10 +6,10 @@ import inspect
 
 import pytest
 
-from quorate.analysis.planted import BUGS as DAILY
-from quorate.simulation.life.planted import BUGS as LIFE
-from quorate.simulation.mutants import MUTANTS
-from quorate.simulation.storage.planted import BUGS as STORAGE
+from quorate.simulation.campaigns.daily.mutants import BUGS as DAILY
+from quorate.simulation.campaigns.life.mutants import BUGS as LIFE
+from quorate.simulation.campaigns.random_faults.mutants import MUTANTS
+from quorate.simulation.campaigns.storage.mutants import BUGS as STORAGE
 
 ALL = {
     f"{part}:{name}": bug.plant

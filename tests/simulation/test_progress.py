@@ -8,9 +8,9 @@ import sys
 import pytest
 
 from quorate.model.ids import SECOND
-from quorate.simulation.random_faults import pairs
-from quorate.simulation.random_faults.campaign import Progress
-from quorate.simulation.random_faults.command import main
+from quorate.simulation.campaigns.random_faults import pairs
+from quorate.simulation.campaigns.random_faults.campaign import Progress
+from quorate.simulation.campaigns.random_faults.command import main
 
 
 def test_a_log_gets_a_line_a_minute(capsys: pytest.CaptureFixture[str]) -> None:

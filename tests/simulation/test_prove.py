@@ -8,7 +8,6 @@ import msgspec
 import pytest
 
 from quorate.analysis.incidents.facts import EntryKind, Fact
-from quorate.analysis.proof.command import as_json
 from quorate.analysis.proof.inputs import Inputs
 from quorate.analysis.proof.proof import NO_FAULT, Proof, prove
 from quorate.analysis.proof.remedies import remedies
@@ -16,6 +15,7 @@ from quorate.analysis.proof.runs import CaseRun
 from quorate.analysis.proof.text import differences, lines
 from quorate.analysis.proof.times import longest_times
 from quorate.analysis.proof.verdicts import ELECTION_MS, Word, judged, worst_store_effects
+from quorate.cli.prove import as_json
 from quorate.model.ids import SECOND
 from quorate.model.sentences import say
 from quorate.model.settings import UdpLink

@@ -12,7 +12,7 @@ from lxml import etree
 from quorate.analysis.proof.inputs import read_other
 from quorate.analysis.proof.pictures import table
 from quorate.analysis.proof.proof import Proof
-from quorate.command import quorate
+from quorate.cli.main import quorate
 from quorate.model.cib import Cib
 
 from .proved import cib, devices, given, service

@@ -6,11 +6,11 @@ import json
 
 import pytest
 
-from quorate.analysis.proof.command import as_json
 from quorate.analysis.proof.proof import prove
 from quorate.analysis.proof.remedies import remedies
 from quorate.analysis.proof.text import lines
 from quorate.analysis.proof.verdicts import Word
+from quorate.cli.prove import as_json
 
 from .proved import NODES, cib, devices, given, service, settings
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from quorate.analysis.shell import crm
-from quorate.simulation.daily.campaign import BOOK
-from quorate.simulation.daily.run import Day
-from quorate.simulation.random_faults.campaign import plan_for, play
-from quorate.simulation.random_faults.cluster import PlannedCluster
+from quorate.simulation.campaigns.daily.campaign import BOOK
+from quorate.simulation.campaigns.daily.run import Day
+from quorate.simulation.campaigns.random_faults.campaign import plan_for, play
+from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
 
 from .taped import Tapes
 

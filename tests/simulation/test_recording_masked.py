@@ -24,9 +24,9 @@ from quorate.model.ids import SECOND
 from quorate.model.messages import courier, protocol
 from quorate.model.settings.agreed import SET, Agreed
 from quorate.model.state.recording import opened
-from quorate.simulation.random_faults.cluster import PlannedCluster
-from quorate.simulation.random_faults.plan import SeedPlan
-from quorate.tools import cli
+from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
+from quorate.simulation.campaigns.random_faults.plan import SeedPlan
+from quorate.tools import pacemaker_commands
 from quorate.tools.report import material
 from quorate.tools.report.recordings import Marks, recordings
 
@@ -215,7 +215,9 @@ def test_a_report_of_a_node_has_them(nodes: Path, tmp_path: Path, monkeypatch: p
     config = tmp_path / "quorate.toml"
     config.write_text(f'node = "n2"\nstate_dir = "{nodes / "n2"}"\nrun_dir = "{tmp_path}"\n')
     found = material.collect(
-        str(config), courier.Collect(since=0, until=FOR_EVER, parts=("recording/", "masked")), cli.execute
+        str(config),
+        courier.Collect(since=0, until=FOR_EVER, parts=("recording/", "masked")),
+        pacemaker_commands.execute,
     )
     kept = {name: data for name, data in found.items() if name.startswith("recording/")}
     assert len(kept) == len(list((nodes / "n2" / "recording").iterdir()))

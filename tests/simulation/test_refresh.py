@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.analysis.shell import crm
-from quorate.simulation.daily.run import Day
+from quorate.simulation.campaigns.daily.run import Day
 
 
 def test_what_stands_on_a_promoted_database_runs_on() -> None:

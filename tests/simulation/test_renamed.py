@@ -6,8 +6,8 @@ import pytest
 
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.settings import changes
-from quorate.simulation.life.cluster import AdministeredCluster
-from quorate.simulation.life.run import LOCK
+from quorate.simulation.campaigns.life.cluster import AdministeredCluster
+from quorate.simulation.campaigns.life.run import LOCK
 from quorate.simulation.world import World
 
 

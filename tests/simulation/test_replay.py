@@ -13,18 +13,18 @@ import msgspec
 import pytest
 from click.testing import CliRunner
 
-from quorate.analysis.replay import command
 from quorate.analysis.replay.player import Player
 from quorate.analysis.replay.sources import find
 from quorate.analysis.replay.terminal import day, say
+from quorate.cli import replay
 from quorate.core.recording import moments
 from quorate.model.ids import SECOND
 from quorate.model.state.recording import Frames, opened
+from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
+from quorate.simulation.campaigns.random_faults.plan import SeedPlan
 from quorate.simulation.node import WALL_EPOCH
-from quorate.simulation.random_faults.cluster import PlannedCluster
-from quorate.simulation.random_faults.plan import SeedPlan
-from quorate.tools.cli.crm_report import write_archive
 from quorate.tools.failure import CommandFailed, Exit
+from quorate.tools.pacemaker_commands.crm_report import write_archive
 
 from .taped import Tapes
 
@@ -52,7 +52,7 @@ def report(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
 
 def shown(path: Path, at_s: int | None = None, node: str | None = None, words: str | None = None) -> str:
     at = None if at_s is None else day((WALL_EPOCH + at_s) * SECOND)
-    return "\n".join(command.lines(path, at, node, words))
+    return "\n".join(replay.lines(path, at, node, words))
 
 
 def part(text: str, node: str) -> str:
@@ -105,7 +105,7 @@ def test_questions_are_answered_in_every_situation(report: Path):
         if player.manager.situation not in situations[-1:]:
             situations.append(player.manager.situation)
             for question in QUESTIONS:
-                assert "looked at, not changed" not in command.run_command(player, question.split())[1], (
+                assert "looked at, not changed" not in replay.run_command(player, question.split())[1], (
                     question,
                     player.events,
                 )
@@ -185,7 +185,7 @@ class Harm:
 def test_a_report_of_a_stranger_runs_nothing(report: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
     monkeypatch.chdir(tmp_path)
     changed(copied(report, tmp_path, "n2"), checkpoint=msgspec.msgpack.encode((pickle.dumps(Harm()), ())))
-    done = CliRunner().invoke(command.replay, [str(tmp_path)])
+    done = CliRunner().invoke(replay.replay, [str(tmp_path)])
     assert done.exit_code == Exit.DATAERR and "cannot be played: it names posix.mkdir" in done.output
     assert not (tmp_path / "harm").exists()
 
@@ -196,7 +196,7 @@ def test_events_that_are_none_end_it_with_a_sentence(report: Path, tmp_path: Pat
     again = Frames()
     nonsense = msgspec.msgpack.encode([(opening.at, "Started", {"boot_id": 3}, 0)])
     path.write_bytes(again.begin(opening) + again.frame(nonsense))
-    done = CliRunner().invoke(command.replay, [str(tmp_path)])
+    done = CliRunner().invoke(replay.replay, [str(tmp_path)])
     assert done.exit_code == Exit.DATAERR and "a Started in it cannot be read" in done.output
 
 
@@ -215,7 +215,7 @@ def test_a_mistake_gets_one_sentence(report: Path, tmp_path: Path, arguments: li
     (tmp_path / "empty").mkdir()
     (tmp_path / "text").write_text("hello" * 1000)
     given = [each.format(report, tmp_path / "empty", tmp_path / "text") for each in arguments]
-    done = CliRunner().invoke(command.replay, given)
+    done = CliRunner().invoke(replay.replay, given)
     assert done.exit_code not in (0, 1), done.output
     assert said in done.output and len(done.output.splitlines()) == 1
 

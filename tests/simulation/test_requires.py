@@ -6,13 +6,13 @@ import pytest
 
 from quorate.analysis.shell import crm
 from quorate.model.ids import SECOND
-from quorate.simulation.daily import configuration
-from quorate.simulation.daily.configuration import Piece, document, operation, pairs, primitive
-from quorate.simulation.daily.run import Day
+from quorate.simulation.campaigns.daily import configuration
+from quorate.simulation.campaigns.daily.configuration import Piece, document, operation, pairs, primitive
+from quorate.simulation.campaigns.daily.run import Day
+from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
+from quorate.simulation.campaigns.random_faults.pairs import plan_of
+from quorate.simulation.campaigns.random_faults.plan import one_service
 from quorate.simulation.faults.surroundings import Partition
-from quorate.simulation.random_faults.cluster import PlannedCluster
-from quorate.simulation.random_faults.pairs import plan_of
-from quorate.simulation.random_faults.plan import one_service
 
 NODES = ("n1", "n2", "n3")
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from quorate.analysis.shell import crm
 from quorate.model.ids import SECOND
-from quorate.simulation.daily.configuration import Piece, document, primitive
-from quorate.simulation.daily.run import Day
+from quorate.simulation.campaigns.daily.configuration import Piece, document, primitive
+from quorate.simulation.campaigns.daily.run import Day
 
 
 def failing_clone(meta: str, stickiness: int) -> Day:

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.simulation.mutants import MUTANTS
-from quorate.simulation.random_faults import self_fencing
-from quorate.simulation.random_faults.campaign import hunt, run_seed
-from quorate.simulation.random_faults.command import main
-from quorate.simulation.random_faults.plan import SELF_FENCING_RECIPES
+from quorate.simulation.campaigns.random_faults import self_fencing
+from quorate.simulation.campaigns.random_faults.campaign import hunt, run_seed
+from quorate.simulation.campaigns.random_faults.command import main
+from quorate.simulation.campaigns.random_faults.mutants import MUTANTS
+from quorate.simulation.campaigns.random_faults.plan import SELF_FENCING_RECIPES
 
 SIZES = (2, 3, 4, 5)
 CAUGHT_AS = {

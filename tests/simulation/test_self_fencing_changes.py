@@ -5,8 +5,8 @@ import pytest
 
 from quorate.model.ids import SECOND
 from quorate.model.settings.agreed import agreed_in
+from quorate.simulation.campaigns.random_faults.self_fencing import SERVICE
 from quorate.simulation.faults.nodes import SlowStops
-from quorate.simulation.random_faults.self_fencing import SERVICE
 
 from .schedules import Schedule
 

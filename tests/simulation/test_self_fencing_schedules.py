@@ -8,9 +8,9 @@ import pytest
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.promises import CLEAN_STOP
 from quorate.model.settings.agreed import agreed_in
+from quorate.simulation.campaigns.random_faults.plan import location
 from quorate.simulation.faults.nodes import KillManager, Pause, PowerCut, SlowStops, StopProcess, WatchdogMissing
 from quorate.simulation.faults.surroundings import DeviceTrouble
-from quorate.simulation.random_faults.plan import location
 
 from .schedules import SERVICE, Schedule
 

@@ -7,8 +7,8 @@ import pytest
 from quorate.core.membership.configuration import LinkConfiguration
 from quorate.model.engine import wire
 from quorate.model.ids import NodeId
-from quorate.simulation.group import GroupCluster
-from quorate.simulation.group_run import run_group
+from quorate.simulation.campaigns.group.cluster import GroupCluster
+from quorate.simulation.campaigns.group.run import run_group
 
 
 def shared_cluster(name: str, nodes: int, *, token_ms: int, links: tuple[str, ...]) -> GroupCluster:

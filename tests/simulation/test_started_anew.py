@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from quorate.model.ids import SECOND
 from quorate.model.settings import Settings
+from quorate.simulation.campaigns.daily.configuration import Piece, document, primitive
 from quorate.simulation.cluster import SimulatedCluster
-from quorate.simulation.daily.configuration import Piece, document, primitive
 from quorate.simulation.world import World
 
 SETTINGS = """

@@ -8,13 +8,13 @@ import sys
 
 import pytest
 
-from quorate.simulation.campaigns import first_caught
-from quorate.simulation.storage.campaign import main, run_seed
-from quorate.simulation.storage.planted import BUGS
-from quorate.simulation.storage.scenarios import ACTS
+from quorate.simulation.campaigns.runner import first_caught
+from quorate.simulation.campaigns.storage.campaign import main, run_seed
+from quorate.simulation.campaigns.storage.mutants import BUGS
+from quorate.simulation.campaigns.storage.scenarios import ACTS
 
 ONE = """
-from quorate.simulation.storage.campaign import run_seed
+from quorate.simulation.campaigns.storage.campaign import run_seed
 print([run_seed(seed).digest for seed in (3, 8)])
 """
 

@@ -8,13 +8,13 @@ import sys
 
 import pytest
 
-from quorate.simulation.campaigns import first_caught
-from quorate.simulation.store.campaign import main, run_seed
-from quorate.simulation.store.planted import BUGS
-from quorate.simulation.store.scenarios import ACTS
+from quorate.simulation.campaigns.runner import first_caught
+from quorate.simulation.campaigns.store.campaign import main, run_seed
+from quorate.simulation.campaigns.store.mutants import BUGS
+from quorate.simulation.campaigns.store.scenarios import ACTS
 
 ONE = """
-from quorate.simulation.store.campaign import run_seed
+from quorate.simulation.campaigns.store.campaign import run_seed
 print([run_seed(seed).digest for seed in (3, 8)])
 """
 

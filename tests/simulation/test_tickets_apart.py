@@ -6,11 +6,11 @@ import pytest
 
 from quorate.analysis.shell import crm
 from quorate.model.ids import SECOND
+from quorate.simulation.campaigns.daily.configuration import document
+from quorate.simulation.campaigns.daily.run import Day
+from quorate.simulation.campaigns.daily.scenarios import cut_off, heal
 from quorate.simulation.cluster import FenceDevice
-from quorate.simulation.daily.configuration import document
-from quorate.simulation.daily.expected import is_granted
-from quorate.simulation.daily.run import Day
-from quorate.simulation.daily.scenarios import cut_off, heal
+from quorate.simulation.expected import is_granted
 
 GRANT, REVOKE = ("-t site-a -g --force -S owner -v1 -S term -v1", "-t site-a -r --force -S owner -v0 -S term -v1")
 

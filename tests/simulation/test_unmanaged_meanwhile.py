@@ -6,8 +6,8 @@ import random
 
 from quorate.analysis.shell import crm
 from quorate.model.ids import SECOND
-from quorate.simulation.daily.configuration import database, document
-from quorate.simulation.daily.run import Day
+from quorate.simulation.campaigns.daily.configuration import database, document
+from quorate.simulation.campaigns.daily.run import Day
 
 
 def test_what_stands_behind_a_promotion_waits_for_it_though_it_is_unmanaged_meanwhile() -> None:

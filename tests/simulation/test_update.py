@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.analysis.planted import BUGS
 from quorate.analysis.shell import crm
-from quorate.simulation.daily import update_scenarios
-from quorate.simulation.daily.campaign import BOOK, run_seed
+from quorate.simulation.campaigns.daily import update_scenarios
+from quorate.simulation.campaigns.daily.campaign import BOOK, run_seed
+from quorate.simulation.campaigns.daily.mutants import BUGS
 
 
 def test_a_day_of_updates_among_faults() -> None:

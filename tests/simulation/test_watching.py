@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.simulation.watching.campaign import run_seed
-from quorate.simulation.watching.mutants import BUGS
-from quorate.simulation.watching.plan import ACTS
+from quorate.simulation.campaigns.watching.campaign import run_seed
+from quorate.simulation.campaigns.watching.mutants import BUGS
+from quorate.simulation.campaigns.watching.plan import ACTS
 
 CATCHING_SEEDS = {
     "nothing-held": (11, "worse-than-polling"),

@@ -8,12 +8,12 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from quorate.analysis.whatif import command
+from quorate.cli import what_if
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
 from quorate.simulation.cluster import SimulatedCluster
-from quorate.simulation.daily.idle import busy
+from quorate.simulation.idle import busy
 from quorate.simulation.world import World
 from quorate.tools.failure import CommandFailed
 
@@ -120,7 +120,7 @@ def reports(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Path]:
 
 
 def answer(path: Path, change: str) -> list[str]:
-    return list(command.lines(path, change, "last"))
+    return list(what_if.lines(path, change, "last"))
 
 
 def row(lines: list[str], begins: str) -> str:
@@ -168,7 +168,7 @@ def test_an_attribute_that_moved_services_is_part_of_the_script(reports: dict[st
 
 
 def test_what_cannot_be_re_enacted_gets_no_answer(reports: dict[str, Path], monkeypatch: pytest.MonkeyPatch):
-    monkeypatch.setattr(command, "play", lambda what, needs: ())
+    monkeypatch.setattr(what_if, "play", lambda what, needs: ())
     with pytest.raises(CommandFailed, match="cannot be re-enacted: db1 was fenced, and in the simulator nobody was"):
         answer(reports["power"], "stonith-timeout=90s")
 
@@ -187,6 +187,6 @@ def test_what_cannot_be_re_enacted_gets_no_answer(reports: dict[str, Path], monk
     ],
 )
 def test_a_mistake_gets_one_sentence(reports: dict[str, Path], change: str, said: str):
-    done = CliRunner().invoke(command.what_if, [change, "--recording", str(reports["power"])])
+    done = CliRunner().invoke(what_if.what_if, [change, "--recording", str(reports["power"])])
     assert done.exit_code not in (0, 1), done.output
     assert said in done.output and len(done.output.splitlines()) == 1

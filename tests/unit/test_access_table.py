@@ -33,9 +33,9 @@ NOT_SERVED = {
     "host/web/entrance.py": (1, "the function that opens the ports of HTTP servers"),
     "tools/server.py": (1, "calls its own method `listen`"),
     "tools/setup/check.py": (1, "tries whether a port is free"),
-    "third_party/lock_service/command.py": (1, "tries whether an address exists"),
-    "third_party/witness/command.py": (1, "tries whether an address exists"),
-    "tools/storage/changing.py": (1, "its `let_in` is about storage clients"),
+    "cli/quorate_arbiter.py": (1, "tries whether an address exists"),
+    "cli/quorate_witness.py": (1, "tries whether an address exists"),
+    "cli/storage_changes.py": (1, "its `let_in` is about storage clients"),
 }
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate import atomic_file
+from quorate.base import atomic_file
 
 
 def rights(path: Path) -> int:

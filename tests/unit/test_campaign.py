@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.simulation.random_faults import campaign
-from quorate.simulation.random_faults.command import main
-from quorate.simulation.random_faults.plan import SeedOutcome, SeedPlan
+from quorate.simulation.campaigns.random_faults import campaign
+from quorate.simulation.campaigns.random_faults.command import main
+from quorate.simulation.campaigns.random_faults.plan import SeedOutcome, SeedPlan
 
 
 @pytest.mark.parametrize(

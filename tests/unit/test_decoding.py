@@ -9,7 +9,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from quorate import kernel
+from quorate.base import kernel
 from quorate.host.services import survey
 from quorate.model.decoding import DEPTH_MAX
 from quorate.model.state import link_faults

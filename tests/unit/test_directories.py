@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate import directories
+from quorate.base import directories
 from quorate.host import places
 from quorate.lab import lab
 
@@ -20,10 +20,10 @@ OTHERS = {  # what these make is not the product's own
     "host/volume_export/system.py": "objects of the kernel",
     "checks/sandbox_init.py": "covers of the system's folders, in a mount namespace of their own",
     "lab": "the disks of its nodes, in a directory of its own",
-    "tools/cli/crm_shadow.py": "shadow configurations of who types: in the home, or where Pacemaker has root's",
-    "tools/installation/command.py": "directories of the system",
-    "tools/reference/pages.py": "the checkout",
-    "tools/cli/crm_report.py": "the report, where its reader wants it",
+    "tools/pacemaker_commands/crm_shadow.py": "shadow configurations of who types: in the home, or where Pacemaker has root's",
+    "cli/setup.py": "directories of the system",
+    "cli/man_pages.py": "the checkout",
+    "tools/pacemaker_commands/crm_report.py": "the report, where its reader wants it",
     "tools/shell/interactive.py": "the home of who types",
     "tools/shell/levels/cib.py": "shadow configurations",
 }
@@ -136,4 +136,4 @@ def test_nobody_makes_them_in_another_way() -> None:
         for node in ast.walk(ast.parse(text)):
             if isinstance(node, ast.Attribute) and node.attr in ("mkdir", "makedirs"):
                 found.append(f"{name}:{node.lineno}")
-    assert found == [], "use quorate.directories"
+    assert found == [], "use quorate.base.directories"

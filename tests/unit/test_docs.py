@@ -9,12 +9,12 @@ from pathlib import Path
 
 import pytest
 
-from quorate.analysis.planted import BUGS
-from quorate.simulation import mutants_arbitration, mutants_promises  # they register their own
-from quorate.simulation.life.planted import BUGS as LIFE_BUGS
-from quorate.simulation.mutants import MUTANTS
-from quorate.simulation.mutants_group import MUTANTS as GROUP_MUTANTS
-from quorate.simulation.watching.mutants import BUGS as SERVICES_BUGS
+from quorate.simulation.campaigns.daily.mutants import BUGS
+from quorate.simulation.campaigns.group.mutants import MUTANTS as GROUP_MUTANTS
+from quorate.simulation.campaigns.life.mutants import BUGS as LIFE_BUGS
+from quorate.simulation.campaigns.random_faults import mutants_arbitration, mutants_promises  # they register their own
+from quorate.simulation.campaigns.random_faults.mutants import MUTANTS
+from quorate.simulation.campaigns.watching.mutants import BUGS as SERVICES_BUGS
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGES = ("docs/rules.md", "docs/scenarios.md", "docs/SECURITY.md", "docs/extending.md")

@@ -14,10 +14,11 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from lxml import etree
 
-from quorate.analysis.drill import command, trial
+from quorate.analysis.drill import trial
 from quorate.analysis.drill.check import pieces
 from quorate.analysis.drill.services import DrilledService, against_power_cut, objections
 from quorate.analysis.drill.trial import DrillPlan, Trial
+from quorate.cli import drill as command
 from quorate.core import readiness
 from quorate.core.readiness import lacks, questions
 from quorate.host.readiness import machine, paths

@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 from lxml import etree
 
-from quorate.analysis.drill import command
 from quorate.analysis.drill.services import able, hindrances, services
 from quorate.analysis.drill.trial import DrillPlan
+from quorate.cli import drill
 from quorate.core.doctor.departure import give
 from quorate.model.cib import Cib
 from quorate.model.settings import Settings
@@ -57,15 +57,13 @@ def test_a_power_cut_must_cost_nothing_else() -> None:
 def test_what_has_changed_since_the_question(monkeypatch: pytest.MonkeyPatch) -> None:
     cib = running(*BOTH, count=2)
     (service,) = services(cib, NOW, ("web",))
-    monkeypatch.setattr(command.time, "time", lambda: NOW)
+    monkeypatch.setattr(drill.time, "time", lambda: NOW)
 
     def changed(home: str = "n1", target: str = "n2") -> list[str]:
         backend: Any = None
         settings = Settings.parse(SETTINGS, "f")
-        cluster = command.DrilledCluster(backend=backend, environ={}, settings=settings, status=status(2), cib=cib)
-        return command._changed(
-            cluster, DrillPlan(service=service, home=home, target=target, is_hard=False, limit_s=60)
-        )
+        cluster = drill.DrilledCluster(backend=backend, environ={}, settings=settings, status=status(2), cib=cib)
+        return drill._changed(cluster, DrillPlan(service=service, home=home, target=target, is_hard=False, limit_s=60))
 
     assert changed() == []
     assert "has left n2" in " ".join(changed("n2", "n1"))

@@ -7,7 +7,7 @@ import socket
 
 import pytest
 
-from quorate import frames
+from quorate.base import frames
 
 
 def pair() -> tuple[socket.socket, socket.socket]:

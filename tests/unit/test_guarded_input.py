@@ -52,7 +52,7 @@ EXCEPTIONS: dict[str, dict[str, str]] = {
                 "host/manager/writer.py",
                 "model/cib/patchset.py",
                 "model/cib/update_marks.py",
-                "tools/cli/crm_verify.py",
+                "tools/pacemaker_commands/crm_verify.py",
                 "tools/history/book.py",
                 "tools/history/restore.py",
                 "tools/overview.py",
@@ -70,12 +70,12 @@ EXCEPTIONS: dict[str, dict[str, str]] = {
         "tools/store/guardian.py": "puts a path back into an environment",
         **dict.fromkeys(
             (
-                "tools/cli/cibadmin.py",
-                "tools/cli/crm_diff.py",
-                "tools/cli/crm_mon.py",
-                "tools/cli/crm_rule.py",
-                "tools/cli/crm_verify.py",
-                "tools/cli/output.py",
+                "tools/pacemaker_commands/cibadmin.py",
+                "tools/pacemaker_commands/crm_diff.py",
+                "tools/pacemaker_commands/crm_mon.py",
+                "tools/pacemaker_commands/crm_rule.py",
+                "tools/pacemaker_commands/crm_verify.py",
+                "tools/pacemaker_commands/output.py",
                 "tools/server.py",
                 "tools/shell/agents.py",
                 "tools/shell/levels/configure_load.py",
@@ -132,8 +132,8 @@ _READERS = ("open", "read_text", "run", "Popen", "check_output")
 CHECKS: dict[str, tuple[Callable[[str], bool], str]] = {
     "decoder": (calls_raw_decoder, "use quorate.model.untrusted or quorate.model.decoding"),
     "xml": (parses_raw_xml, "use quorate.model.cib.parse_fragment"),
-    "kernel": (reads_kernel_strictly, "use quorate.kernel, or pass errors="),
-    "surrogates": (makes_surrogates, "use quorate.kernel.decode_name"),
+    "kernel": (reads_kernel_strictly, "use quorate.base.kernel, or pass errors="),
+    "surrogates": (makes_surrogates, "use quorate.base.kernel.decode_name"),
 }
 
 

@@ -16,7 +16,7 @@ import uvicorn
 from starlette.applications import Starlette
 from uvicorn.server import ServerState
 
-from quorate import frames
+from quorate.base import frames
 from quorate.host import clock, places, sockets
 from quorate.host.log import Log
 from quorate.host.scheduler import worker

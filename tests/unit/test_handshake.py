@@ -7,8 +7,8 @@ from collections.abc import Iterator
 import pytest
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 
-from quorate import handshake
-from quorate.handshake import Caller, Forged, Language, Seal, Secret, answered
+from quorate.base import handshake
+from quorate.base.handshake import Caller, Forged, Language, Seal, Secret, answered
 from quorate.host.remote import link
 from quorate.model.files.authkey import AuthKey
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate import locations
+from quorate.base import locations
 
 
 @pytest.mark.parametrize("link, target", [("local/lib", "opt/lib"), ("local", "opt")])

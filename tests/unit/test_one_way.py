@@ -34,7 +34,7 @@ class Job:
 
 JOBS = {
     "rename": Job(
-        "quorate.atomic_file",
+        "quorate.base.atomic_file",
         r"(os\.(replace|rename|link)|shutil\.move)/\d|.*\.(replace|rename)/1",
         "new.replace(run / NAME)",
         {
@@ -49,19 +49,19 @@ JOBS = {
                     "host/manager/storage.py",
                     "host/remote/container.py",
                     "host/update/packages.py",
-                    "third_party/witness/record.py",
+                    "arbiter_servers/witness/record.py",
                     "store/files.py",
                     "tools/changes/leave.py",
-                    "tools/enrolment/join.py",
+                    "cli/join.py",
                     "tools/migration/steps.py",
-                    "tools/store/administration.py",
+                    "cli/store.py",
                 ),
                 "gives another name to what was there before",
             ),
         },
     ),
     "flush": Job(
-        "quorate.atomic_file",
+        "quorate.base.atomic_file",
         r"os\.(fsync|fdatasync)/1",
         "os.fsync(file.fileno())",
         {
@@ -72,7 +72,7 @@ JOBS = {
                     "host/alerts/journal.py",
                     "host/manager/recorder.py",
                     "host/manager/storage.py",
-                    "third_party/witness/record.py",
+                    "arbiter_servers/witness/record.py",
                     "store/files.py",
                 ),
                 "a journal, which grows at its end",
@@ -80,7 +80,7 @@ JOBS = {
         },
     ),
     "frame": Job(
-        "quorate.frames",
+        "quorate.base.frames",
         r".*\.readexactly/1|len\(.*\)\.to_bytes/\d",
         'connection.sendall(len(data).to_bytes(4, "big") + data)',
         {
@@ -108,7 +108,7 @@ JOBS = {
         "respond in quorate.host.alerts.answering",
         r"protocol\.Answer(Given|Query)/\d",
         "protocol.AnswerGiven(serial=1, token=token)",
-        {"host/alerts/answering.py": "the way", "host/alerts/command.py": "`quorate answer`, without HTTP"},
+        {"host/alerts/answering.py": "the way", "cli/alert.py": "`quorate answer`, without HTTP"},
     ),
 }
 

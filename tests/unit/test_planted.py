@@ -6,10 +6,10 @@ from contextlib import ExitStack
 
 import pytest
 
-from quorate.analysis import planted as daily
-from quorate.simulation.life import planted as life
-from quorate.simulation.mutants import MUTANTS
-from quorate.simulation.storage import planted as storage
+from quorate.simulation.campaigns.daily import mutants as daily
+from quorate.simulation.campaigns.life import mutants as life
+from quorate.simulation.campaigns.random_faults.mutants import MUTANTS
+from quorate.simulation.campaigns.storage import mutants as storage
 
 BUGS = {
     f"{place} {name}": bug.plant

@@ -103,7 +103,9 @@ def test_a_careless_start_is_found() -> None:
     assert list(careless('exec "$here/python3" -m quorate.command run')) and list(
         careless("$(PYTHON) -m quorate.model.options")
     )
-    assert not list(careless("exec python3 -EPm quorate.tools.cli")) and not list(careless("$(PYTHON) -m bench"))
+    assert not list(careless("exec python3 -EPm quorate.tools.pacemaker_commands")) and not list(
+        careless("$(PYTHON) -m bench")
+    )
     assert list(careless_in_python('import sys\nrun([sys.executable, "-m", "quorate.command"])'))
     assert list(careless_in_python('start(sys.executable, "-c", "1")')) and list(
         careless_in_python('boot = "exec /x/python -m a"')

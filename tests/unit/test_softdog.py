@@ -2,7 +2,7 @@
 
 import pytest
 
-from quorate.softdog import ignores_expiry
+from quorate.base.softdog import ignores_expiry
 
 LOGGED = "6,412,5301,-;softdog: initialized. soft_noboot={} soft_margin=60 sec soft_panic=0 (nowayout=0)\n"
 

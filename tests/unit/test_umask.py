@@ -13,7 +13,7 @@ import pytest
 
 from quorate.host.scheduler import worker
 from quorate.model.words import in_words
-from quorate.tools import cli
+from quorate.tools import pacemaker_commands
 from quorate.tools.setup import check
 from tests import build
 from tests.unit.tools.fake_manager import CIB, FakeManager
@@ -77,11 +77,23 @@ def test_copies_of_the_configuration_are_private(tmp_path: Path, umask: int) -> 
     cib.write_bytes(CIB)
     cib.chmod(0o600)
     environ = {"CIB_file": str(cib), "CIB_shadow_dir": str(shadows), "HOME": str(tmp_path)}
-    assert run(umask, "quorate.tools.cli", "crm_shadow", "--batch", "--create", "one", **environ).returncode == 0
-    assert run(umask, "quorate.tools.cli", "crm", "cib", "import", str(cib), "two", **environ).returncode == 0
+    assert (
+        run(umask, "quorate.tools.pacemaker_commands", "crm_shadow", "--batch", "--create", "one", **environ).returncode
+        == 0
+    )
+    assert (
+        run(umask, "quorate.tools.pacemaker_commands", "crm", "cib", "import", str(cib), "two", **environ).returncode
+        == 0
+    )
     assert (
         run(
-            umask, "quorate.tools.cli", "crm_mon", "-1", "--output-as=html", f"--output-to={tmp_path}/page", **environ
+            umask,
+            "quorate.tools.pacemaker_commands",
+            "crm_mon",
+            "-1",
+            "--output-as=html",
+            f"--output-to={tmp_path}/page",
+            **environ,
         ).returncode
         == 0
     )
@@ -138,7 +150,7 @@ def test_the_tool_server_leaves_files_to_callers_with_a_umask_of_their_own(tmp_p
 )
 def test_which_calls_write_files(words: str, writes: bool) -> None:
     name, *args = words.split()
-    assert cli.writes_file(name, args) is writes
+    assert pacemaker_commands.writes_file(name, args) is writes
 
 
 def test_who_may_write_what_names_roots_commands(tmp_path: Path) -> None:

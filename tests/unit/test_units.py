@@ -13,10 +13,10 @@ from pathlib import Path
 import click
 import pytest
 
-from quorate.third_party.lock_service import command as arbiter_command
-from quorate.third_party.lock_service import config, server
-from quorate.third_party.witness import command as witness_command
-from quorate.third_party.witness import config as witness_config
+from quorate.arbiter_servers.lock_service import config, server
+from quorate.arbiter_servers.witness import config as witness_config
+from quorate.cli import quorate_arbiter as arbiter_command
+from quorate.cli import quorate_witness as witness_command
 
 UNITS = sorted((Path(__file__).parents[2] / "systemd").glob("*.service"))
 

@@ -9,9 +9,9 @@ from click.testing import CliRunner
 
 from quorate.analysis.proof.inputs import Inputs
 from quorate.analysis.update import text
-from quorate.analysis.update.command import update
 from quorate.analysis.update.plan import planned
 from quorate.analysis.update.predicted import predicted
+from quorate.cli.update import update
 from quorate.core.doctor.departure import against_leaving
 from quorate.model.cib import Cib
 from quorate.model.messages.protocol import NodeFacts, StatusReply

@@ -10,12 +10,12 @@ import io
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.simulation.cluster import SimulatedCluster
-from quorate.tools.cli import crm as shell
-from quorate.tools.cli import crm_ticket
 from quorate.tools.client import ANSWER_SECONDS, AnswerT
 from quorate.tools.explain import command as explain
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import Invocation
+from quorate.tools.pacemaker_commands import crm as shell
+from quorate.tools.pacemaker_commands import crm_ticket
 
 
 def _explain(call: Invocation) -> int:

@@ -15,7 +15,7 @@ import shutil
 import stat
 from collections.abc import Iterable, Sequence
 
-from quorate.kernel import decode_name
+from quorate.base.kernel import decode_name
 from quorate.model.sentences import Sentence, say
 
 _LINKS_MAX = 40  # as in the kernel

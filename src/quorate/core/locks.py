@@ -2,7 +2,7 @@
 
 Decided here: when a lease is granted, extended, refused, released or taken over; which token a grant bears; what an older
 configuration may not do any more; what holds after a restart. Not decided here: who may ask, and how it gets
-to the disk before the answer leaves. The service is `quorate.third_party.lock_service`.
+to the disk before the answer leaves. The service is `quorate.arbiter_servers.lock_service`.
 
 Rules:
 * A lease is out until its time has run from the instant of the decision; meanwhile only its owner may extend it. It is

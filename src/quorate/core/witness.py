@@ -1,5 +1,5 @@
 """The witness's decisions for one cluster: which side goes on, and whose power is cut. Pure; the grant itself is a lock of `core/locks`.
-The service is `quorate.third_party.witness`.
+The service is `quorate.arbiter_servers.witness`.
 
 It knows of the cluster what its nodes wrote, who contends, whose power is to be cut.
 

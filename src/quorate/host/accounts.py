@@ -9,7 +9,7 @@ import ctypes
 import grp
 import os
 
-from quorate import kernel
+from quorate.base import kernel
 
 _ROOM = 64 * 1024  # for an entry
 

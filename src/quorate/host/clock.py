@@ -11,7 +11,7 @@ import functools
 import os
 import time
 
-from quorate import kernel
+from quorate.base import kernel
 from quorate.model.zones import LOCAL_FILE, Zone, find_zone
 
 _BOOT_ID = "/proc/sys/kernel/random/boot_id"

@@ -20,7 +20,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate import atomic_file, kernel
+from quorate.base import atomic_file, kernel
 from quorate.model import confinement
 from quorate.model.confinement import APPARMOR, SELINUX, Need, Unconfined
 from quorate.model.ids import SECOND

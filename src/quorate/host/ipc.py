@@ -23,7 +23,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate import frames
+from quorate.base import frames
 from quorate.core import events
 from quorate.host import accounts, clock
 from quorate.host.log import Log

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate import atomic_file
+from quorate.base import atomic_file
 from quorate.host.places import PlaceError, load_settings, places
 from quorate.model.settings import SerialLink, Settings, text_of_file
 from quorate.model.settings.agreed import Agreed, NewerFormat, packed, unpacked

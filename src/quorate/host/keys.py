@@ -11,7 +11,7 @@ import os
 import stat
 from pathlib import Path
 
-from quorate.locations import corosync_conf_path
+from quorate.base.locations import corosync_conf_path
 from quorate.model.files import authkey, remote_key
 from quorate.model.sentences import Said, say, with_remedy
 from quorate.model.settings import Settings, corosync

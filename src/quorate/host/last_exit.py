@@ -9,8 +9,8 @@ import contextlib
 import fcntl
 from pathlib import Path
 
-from quorate import atomic_file
-from quorate.locations import LAST_EXIT_FILE
+from quorate.base import atomic_file
+from quorate.base.locations import LAST_EXIT_FILE
 
 _WAITS = "it waits for a heartbeat link: "
 

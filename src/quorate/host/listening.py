@@ -14,7 +14,7 @@ import socket
 import struct
 from pathlib import Path
 
-from quorate import atomic_file
+from quorate.base import atomic_file
 
 PAGES, METRICS, ANSWERS, ETCD = "pages", "metrics", "answers", "etcd"  # what is served there
 NAME = "console-socket"  # in the run directory

@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from quorate import frames
+from quorate.base import frames
 from quorate.host.sockets.exchange import exchange
 from quorate.model.messages import protocol
 

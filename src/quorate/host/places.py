@@ -10,9 +10,9 @@ from pathlib import Path
 
 import msgspec
 
-from quorate import directories
+from quorate.base import directories
+from quorate.base.locations import config_path as config_path
 from quorate.host import run_reserve
-from quorate.locations import config_path as config_path
 from quorate.model.settings import FILE_BYTES_MAX, Settings
 
 _SOCKET_PATH_MAX = 107  # sun_path

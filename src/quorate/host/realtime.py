@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from quorate import kernel
+from quorate.base import kernel
 
 from . import memory
 

@@ -17,7 +17,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import TypeVar
 
-from quorate import atomic_file, directories
+from quorate.base import atomic_file, directories
 
 NAME = ".reserve"  # no resource can have this name, so no directory of secrets has
 SIZES = (16 * 1024,) * 32 + (

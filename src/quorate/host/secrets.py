@@ -13,7 +13,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate import atomic_file, directories
+from quorate.base import atomic_file, directories
 from quorate.host import run_reserve
 from quorate.model.secrets import ALTERED, MARK, SECRETS_MAX, VALUE_BYTES_MAX, Secret, digest, next_version, problem_of
 from quorate.model.sentences import say, with_remedy

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from quorate import atomic_file
+from quorate.base import atomic_file
 from quorate.host.places import PlaceError
 
 FORMAT = 3  # docs/upgrade.md lists them

@@ -14,7 +14,7 @@ import pwd
 from collections.abc import Iterable
 from pathlib import Path
 
-from quorate import directories
+from quorate.base import directories
 from quorate.host import confinement, memory, realtime
 from quorate.host.log import Log
 from quorate.model.alerts.answers import USER as ANSWERS

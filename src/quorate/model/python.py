@@ -27,6 +27,13 @@ def module(name: str, *arguments: str) -> list[str]:
     return [sys.executable, options(), "-m", name, *arguments]
 
 
+def command(*arguments: str) -> list[str]:
+    """Return the command line that runs `quorate ARGUMENTS` in a new process. Lower layers reach a subcommand only this way.
+
+    It uses the module name that all releases have, because the installed version may be an earlier one than the caller."""
+    return module("quorate.command", *arguments)
+
+
 def file(path: str, *arguments: str) -> list[str]:
     """A program that needs nothing but the standard library. It starts in half the time."""
     return [sys.executable, "-IBS", path, *arguments]

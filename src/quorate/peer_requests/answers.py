@@ -13,7 +13,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate import frames
+from quorate.base import frames
 from quorate.host import manager_client, unprivileged
 from quorate.host.alerts.answering import MANAGER_SECONDS, QUESTION_BYTES_MAX, SOCKET
 from quorate.host.sockets import listen

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate import atomic_file, directories
+from quorate.base import atomic_file, directories
 from quorate.host import clock
 from quorate.host.arbiters import tls
 from quorate.host.places import Places

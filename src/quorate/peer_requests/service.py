@@ -16,7 +16,8 @@ from pathlib import Path
 
 import msgspec
 
-from quorate import directories, frames, group
+from quorate import group
+from quorate.base import directories, frames
 from quorate.host import places
 from quorate.host.log import Log
 from quorate.host.secrets import SecretError, SecretStore

@@ -21,12 +21,12 @@ from quorate.model.words import said_by
 from quorate.tools import drills
 from quorate.tools.changes.fitness import fitness
 from quorate.tools.changes.leave import see_out
-from quorate.tools.cli import execute
 from quorate.tools.doctor import gathering
 from quorate.tools.failure import CommandFailed
 from quorate.tools.history.book import take_fork
 from quorate.tools.masks import MaskError
 from quorate.tools.node_files import read_settings
+from quorate.tools.pacemaker_commands import execute
 from quorate.tools.report import material
 
 

@@ -16,7 +16,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate import frames
+from quorate.base import frames
 from quorate.core.store.events import ManagerKnows, StoreLeaves
 from quorate.core.store.machine import Store
 from quorate.host import clock

@@ -21,7 +21,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate import atomic_file, directories
+from quorate.base import atomic_file, directories
 from quorate.core.store.effects import Replace, Save
 from quorate.core.store.events import NotSaved, Saved
 from quorate.host import clock

@@ -13,7 +13,7 @@ from functools import partial
 
 import msgspec
 
-from quorate import frames
+from quorate.base import frames
 from quorate.core.store import events as ev
 from quorate.core.store.machine import Store
 from quorate.host import clock

@@ -25,7 +25,8 @@ from pathlib import Path
 
 import msgspec
 
-from quorate import atomic_file, group
+from quorate import group
+from quorate.base import atomic_file
 from quorate.core.store import claims
 from quorate.core.store import effects as fx
 from quorate.core.store import events as ev

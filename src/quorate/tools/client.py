@@ -17,8 +17,8 @@ from typing import Protocol, TypeVar
 
 import msgspec
 
-from quorate import frames
-from quorate.locations import config_file
+from quorate.base import frames
+from quorate.base.locations import config_file
 from quorate.model.files.saved_text import text_of
 from quorate.model.messages import protocol
 

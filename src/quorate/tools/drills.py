@@ -7,7 +7,7 @@ import os
 from collections.abc import Mapping
 from pathlib import Path
 
-from quorate import atomic_file
+from quorate.base import atomic_file
 from quorate.model.state.drills import BYTES_MAX, NAME, DrillRecord, KeepDrills, parse, render
 
 from .failure import CommandFailed

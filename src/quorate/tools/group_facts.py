@@ -14,7 +14,7 @@ from collections.abc import Mapping
 
 import msgspec
 
-from quorate.locations import config_file
+from quorate.base.locations import config_file
 from quorate.model.messages import protocol
 from quorate.model.settings import (
     FILE_BYTES_MAX,

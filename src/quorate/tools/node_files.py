@@ -12,7 +12,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate import atomic_file, directories
+from quorate.base import atomic_file, directories
 from quorate.model.files import authkey
 from quorate.model.messages import protocol
 from quorate.model.sentences import Sentence, say, with_remedy

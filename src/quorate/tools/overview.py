@@ -7,34 +7,16 @@ every link is up, 1 when not, 102 when the cluster does not run here.
 from __future__ import annotations
 
 import json
-import os
-import sys
 import time
-
-import click
 
 from quorate.model.harmless import one_line
 from quorate.model.messages import protocol
 from quorate.model.promise_summary import summarize_promises
 
 from .client import Connection, run_dir
-from .failure import CommandFailed
-from .invocation import from_process
-from .terminal import ALARM, GREEN, RED, YELLOW, paint, rule
 
 RIGHTS = ("keep", "fence", "write", "take-over")
 POLLED_MAX = 10  # services that are named
-COLOURS = (
-    rule(r"^!! .*", ALARM),
-    rule(r"^Quorum: +(NO,.*)", ALARM),
-    rule(r"^(?:DC|Rights): +(none)$", ALARM),
-    rule(r"^Links: +(.*); see", RED),
-    rule(r"^ +\d+  \S+ +(absent|up, manager absent)  votes", RED),
-    rule(r"^ +\d+  \S+ +(member, joining)  votes", YELLOW),
-    rule(r"^ +\d+  \S+ +(member)  votes", GREEN),
-    rule(r"  (DOWN)$", ALARM),  # of `quorate links`
-    rule(r"  (up)$", GREEN),
-)
 
 
 def ask(environ: dict[str, str], *, cib: bool = False) -> protocol.StatusReply:
@@ -133,32 +115,3 @@ def as_json(reply: protocol.StatusReply) -> str:
     value["headlines"] = headlines_of(reply)
     value["self_fencing"] = format_promises(reply)
     return json.dumps(value, indent=2) + "\n"
-
-
-def _painted(text: str) -> str:
-    return paint(text, COLOURS) if from_process("quorate", []).wants_colours else text
-
-
-def _reply(*, cib: bool = False) -> protocol.StatusReply:
-    try:
-        return ask(dict(os.environ), cib=cib)
-    except CommandFailed as failure:
-        click.echo(f"quorate: {failure.message}", err=True)
-        sys.exit(failure.code)
-
-
-@click.command()
-@click.option("--json", "as_data", is_flag=True, help="Print JSON.")
-def status(as_data: bool) -> None:
-    """Show the members of the cluster, the quorum, and what this node may do."""
-    reply = _reply(cib=True)
-    click.echo(as_json(reply) if as_data else _painted(describe(reply)), nl=False)
-    sys.exit(0 if reply.quorate and all(link.up for link in reply.links) else 1)
-
-
-@click.command()
-def links() -> None:
-    """Show the state of the heartbeat links to each other node."""
-    reply = _reply()
-    click.echo(_painted(describe_links(reply.links)), nl=False)
-    sys.exit(0 if all(link.up for link in reply.links) else 1)

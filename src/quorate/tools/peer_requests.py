@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping, Sequence
 
 import msgspec
 
-from quorate import frames
+from quorate.base import frames
 from quorate.model.messages import courier
 from quorate.model.secrets import SUPERSEDED, Secret, next_version
 from quorate.model.sentences import say

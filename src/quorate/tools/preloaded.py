@@ -4,7 +4,17 @@ from __future__ import annotations
 
 from quorate.core.scheduler import pipeline
 
-from .cli import attrd_updater, cibadmin, crm, crm_attribute, crm_master, crm_mon, crm_node, crm_resource, crm_simulate
+from .pacemaker_commands import (
+    attrd_updater,
+    cibadmin,
+    crm,
+    crm_attribute,
+    crm_master,
+    crm_mon,
+    crm_node,
+    crm_resource,
+    crm_simulate,
+)
 
 __all__ = [
     "attrd_updater",

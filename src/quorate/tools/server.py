@@ -27,7 +27,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate import directories
+from quorate.base import directories
 from quorate.model.access.rules import Role
 from quorate.model.access.table import CONNECTIONS, TOOLS
 
@@ -350,7 +350,8 @@ def run(environ: Mapping[str, str], directory: str = "", has_forked: Callable[[]
     except CommandFailed as failure:
         print(f"quorate tool server: {failure.message}", file=sys.stderr)
         return failure.code
-    from . import cli, preloaded  # noqa: F401 - the commands are loaded before the first call
+    from . import pacemaker_commands as cli
+    from . import preloaded  # noqa: F401 - the commands are loaded before the first call
 
     server = Server(
         directory,

@@ -64,10 +64,10 @@ def plan_lab(recipe: Recipe, mutant: str = "") -> Plan:
                 f'state_dir = "/var/lib/locks-{port}"\n' + text.replace(f"port = {LOCK_PORTS[0]}", f"port = {port}"),
                 mode,
             )
-            third_boot.append(python.module("quorate.third_party.lock_service.command", "run", "--config", path))
+            third_boot.append(python.module("quorate.cli.quorate_arbiter", "run", "--config", path))
     elif recipe.voter == "witness":
         _, node_files = third_party.witness_files()
-        third_boot.append(python.module("quorate.third_party.witness.command", "run"))
+        third_boot.append(python.module("quorate.cli.quorate_witness", "run"))
     quorate = (f"{BIN}/python", "-EP", str(INSIDE / "mutated.py"), mutant) if mutant else (f"{BIN}/quorate",)
     return dataclasses.replace(
         plan,

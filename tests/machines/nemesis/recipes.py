@@ -10,8 +10,8 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.simulation.random_faults.plan import RECIPES as SIMULATED
-from quorate.simulation.random_faults.plan import Recipe as Defence
+from quorate.simulation.campaigns.random_faults.plan import RECIPES as SIMULATED
+from quorate.simulation.campaigns.random_faults.plan import Recipe as Defence
 from tests.machines import ROOT
 
 MANUAL = Path(ROOT, "docs", "split-brain.md")

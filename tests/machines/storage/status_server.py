@@ -10,7 +10,7 @@ import io
 import socket
 import sys
 
-from quorate.tools.storage.command import storage
+from quorate.cli.storage import storage
 
 
 def answer() -> bytes:

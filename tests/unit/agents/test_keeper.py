@@ -12,7 +12,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from quorate import atomic_file
+from quorate.base import atomic_file
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host.services import lifecycle, survey

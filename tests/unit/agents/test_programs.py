@@ -12,7 +12,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.model.agents import programs
 from quorate.model.agents.programs import Folders, NoSuchAgent
-from quorate.tools import cli
+from quorate.tools import pacemaker_commands
 from quorate.tools.commands import agents
 from quorate.tools.invocation import captured
 from quorate.tools.shell.agents import AgentBook
@@ -138,14 +138,19 @@ def test_commands_run_agents_only(rig: AgentRig, ran: Callable[[], list[str]], m
     monkeypatch.setattr(agents, "FENCE_DIRECTORIES", (str(rig.root / "fence"),))
     (rig.root / "cib.xml").write_text(CIB.format(up=up))
     call, out, err = captured("crm", "configure", "verify", environ=environ)
-    assert cli.execute(call) != 0
+    assert pacemaker_commands.execute(call) != 0
     assert f"ocf:{up}:probe: there is no such agent" in out.getvalue() + err.getvalue()
     assert ran() == [f"{rig.root}/ocf/resource.d/test/known meta-data"]
     for resource in ("web", "db", "old", "either"):
-        assert cli.execute(captured("crm_resource", "--force-check", "-r", resource, environ=environ)[0]) != 0
+        assert (
+            pacemaker_commands.execute(captured("crm_resource", "--force-check", "-r", resource, environ=environ)[0])
+            != 0
+        )
     for name in (f"ocf:{up}:probe", "stonith:probe", f"lsb:{up}/probe"):
-        assert cli.execute(captured("crm_resource", "--show-metadata", name, environ=environ)[0]) != 0
-    assert cli.execute(captured("stonith_admin", "--validate", "--agent", "probe", environ=environ)[0]) != 0
+        assert pacemaker_commands.execute(captured("crm_resource", "--show-metadata", name, environ=environ)[0]) != 0
+    assert (
+        pacemaker_commands.execute(captured("stonith_admin", "--validate", "--agent", "probe", environ=environ)[0]) != 0
+    )
     assert len(ran()) == 1
 
 
@@ -172,7 +177,7 @@ def test_nobody_is_asked_where_the_configuration_is_imagined(rig: AgentRig, ran:
     (rig.root / "cib.xml").write_text(CIB.format(up=".."))
     call, out, err = captured("crm", "configure", "verify", environ=environ)
     call.asks_agents = False
-    cli.execute(call)
+    pacemaker_commands.execute(call)
     assert "no such agent" not in out.getvalue() + err.getvalue() and ran() == []
 
 

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 from click.testing import CliRunner, Result
 
-from quorate import command
-from quorate.tools import cli
+from quorate.cli import main as command
+from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import captured
 from tests.unit.shell.shells import Shell
 
@@ -114,7 +114,7 @@ class Desk:
 
     def command(self, name: str, *words: str) -> str:
         call, out, err = captured(name, *words, environ=self.shell.environ, cwd=str(self.shell.directory))
-        assert cli.execute(call) == 0, err.getvalue()
+        assert pacemaker_commands.execute(call) == 0, err.getvalue()
         return out.getvalue()
 
     def crm(self, line: str) -> str:

@@ -21,8 +21,8 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 from cryptography.x509.oid import NameOID
 
+from quorate.cli.quorate_arbiter import arbiter
 from quorate.host.arbiters import tls
-from quorate.third_party.lock_service.command import arbiter
 
 ROOT = Path(__file__).parents[3]
 BEGIN, END = datetime.datetime(2020, 1, 1), datetime.datetime(2120, 1, 1)

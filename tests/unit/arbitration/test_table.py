@@ -9,10 +9,10 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
+from quorate.cli.arbiters import arbiters as command
+from quorate.cli.arbiters import table_text
 from quorate.core.arbitration.table import WORDS, Decision, decide, decisions, speaking
 from quorate.core.quorum.rights import POLICIES, Electorate
-from quorate.host.commands.arbiters import arbiters as command
-from quorate.host.commands.arbiters import table_text
 from quorate.model.arbiters import Arbiter, Nature
 
 LOCK = Arbiter(name="lock", kind="lock")

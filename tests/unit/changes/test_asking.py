@@ -6,6 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from quorate.cli.init import first_configuration
 from quorate.model.messages import courier
 from quorate.model.messages.courier import Follow
 from quorate.model.sentences import Sentence
@@ -13,7 +14,6 @@ from quorate.model.settings import Settings
 from quorate.model.settings.agreed import Agreed
 from quorate.tools.changes import cluster
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.setup.init import first_configuration
 
 SETTINGS = Settings.parse(
     first_configuration(

@@ -9,7 +9,9 @@ import msgspec
 import pytest
 from click.testing import CliRunner, Result
 
-from quorate import command
+from quorate.cli import leave as leave_command
+from quorate.cli import main as command
+from quorate.cli.init import first_configuration
 from quorate.model.messages import courier, protocol
 from quorate.model.messages.courier import Fitness, SeeOut
 from quorate.model.messages.settings import NodeSettings, SettingsReply
@@ -19,7 +21,6 @@ from quorate.tools.changes import cluster as tables
 from quorate.tools.changes import leave, proposal
 from quorate.tools.changes.cluster import Answers
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.setup.init import first_configuration
 
 CIB = b"""<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.8" epoch="1" num_updates="0" admin_epoch="0"><configuration>
 <crm_config><cluster_property_set id="o"><nvpair id="s" name="stonith-enabled" value="true"/></cluster_property_set></crm_config>
@@ -105,7 +106,7 @@ def cluster(tmp_path, monkeypatch) -> Standing:
     made = Standing(tmp_path)
     for module in (proposal, tables):
         monkeypatch.setattr(module, "ChangedCluster", lambda config: made)
-    monkeypatch.setattr("quorate.tools.changes.settings.ChangedCluster", lambda config: made)
+    monkeypatch.setattr("quorate.cli.settings.ChangedCluster", lambda config: made)
     return made
 
 
@@ -285,8 +286,8 @@ def test_this_node_leaves_for_good(cluster, monkeypatch):
         asked.append((work, nodes))
         raise CommandFailed(Exit.DISCONNECT, "it went away with this node")
 
-    monkeypatch.setattr(leave, "ask_peers", ask_peers)
-    monkeypatch.setattr(leave, "has_left", lambda settings: True)
+    monkeypatch.setattr(leave_command, "ask_peers", ask_peers)
+    monkeypatch.setattr(leave_command, "has_left", lambda settings: True)
     assert "leaves for good" in refused("leave --yes")
     assert quorate("leave --forget -n").return_value == 0 and not asked
     done = quorate("leave --forget --yes")
@@ -310,5 +311,5 @@ def test_another_node_is_seen_out(cluster, monkeypatch):
 
 def test_what_the_other_node_has_against_it_is_told(cluster, monkeypatch):
     answer = courier.NodeAnswer(data=courier.encode("the cluster has no quorum"))
-    monkeypatch.setattr(leave, "ask_peers", lambda *_, **__: courier.PeerAnswers(answers={"n2": answer}))
+    monkeypatch.setattr(leave_command, "ask_peers", lambda *_, **__: courier.PeerAnswers(answers={"n2": answer}))
     assert refused("leave --forget --yes").endswith("error: n2: the cluster has no quorum\n") and cluster.path.exists()

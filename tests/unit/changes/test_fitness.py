@@ -5,7 +5,7 @@ import socket
 
 import pytest
 
-from quorate import locations
+from quorate.base import locations
 from quorate.model.files import authkey
 from quorate.model.settings import Settings
 from quorate.model.settings.agreed import Agreed

@@ -8,7 +8,7 @@ import pytest
 from lxml import etree
 
 from quorate.model.cib import Cib, Operation, apply, diff, patch
-from quorate.tools import cli
+from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import captured
 
 PARTS = ("<!--x-->", "<!--y-->", '<node id="1"/>', '<node id="2"/>', '<node id="3"/>')
@@ -52,7 +52,7 @@ def test_crm_diff_tells_all_that_changed_their_place_and_the_patch_can_be_applie
     old = document(("<!--x-->", '<node id="1" type="member" uname="a"/>', '<node id="2"/>'))
     new = document(("<!--x-->", '<node id="2"/>', '<node id="1" uname="a" type="member"/>'))
     call, out, _ = captured("crm_diff", "-O", old.serialize().decode(), "-N", new.serialize().decode())
-    assert cli.execute(call) == 1
+    assert pacemaker_commands.execute(call) == 1
     changes = [
         (
             change.get("operation"),
@@ -78,7 +78,7 @@ def test_crm_diff_gives_the_result_no_version_that_the_changes_do_not_name() -> 
     call, out, err = captured(
         "crm_diff", "--cib", "-O", document(PARTS[2:4]).serialize().decode(), "-p", "-", stdin=changes
     )
-    assert cli.execute(call) == 0, err.getvalue()
+    assert pacemaker_commands.execute(call) == 0, err.getvalue()
     result = etree.fromstring(out.getvalue())
     assert (result.get("epoch"), len(result.findall(".//node"))) == ("1", 1)
 
@@ -119,5 +119,5 @@ def test_crm_diff_looks_at_versions_only_when_told_to(option: tuple[str, ...], c
     call, out, err = captured(
         "crm_diff", "-O", document(PARTS[2:4], epoch=7).serialize().decode(), "-p", "-", *option, stdin=changes.encode()
     )
-    assert cli.execute(call) == code, err.getvalue()
+    assert pacemaker_commands.execute(call) == code, err.getvalue()
     assert epoch is None or etree.fromstring(out.getvalue()).get("epoch") == epoch

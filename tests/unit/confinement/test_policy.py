@@ -8,8 +8,9 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
+from quorate.cli import confinement
 from quorate.model.confinement import APPARMOR, ROLES, SELINUX, name_of
-from quorate.tools.confinement import command, policy, problems
+from quorate.tools.confinement import policy, problems
 from quorate.tools.confinement.problems import ConfinedProcess
 
 TOP = Path(__file__).parents[3]
@@ -75,10 +76,10 @@ def test_a_package_renews_only_a_policy_that_somebody_has_switched_on(
     machine: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     installed: list[str] = []
-    monkeypatch.setattr(command, "OFF_FILE", str(machine / "unconfined"))
-    monkeypatch.setattr(command.os, "geteuid", lambda: 0)
+    monkeypatch.setattr(confinement, "OFF_FILE", str(machine / "unconfined"))
+    monkeypatch.setattr(confinement.os, "geteuid", lambda: 0)
     monkeypatch.setattr(policy, "_modules", lambda: ["base", *installed[:1]])
     monkeypatch.setattr(policy, "install", lambda: installed.append("quorate") or [SELINUX])
     for word, count in (("install", 0), ("on", 1), ("install", 2)):
-        assert CliRunner().invoke(command.confinement, [word]).exception is None
+        assert CliRunner().invoke(confinement.confinement, [word]).exception is None
         assert len(installed) == count

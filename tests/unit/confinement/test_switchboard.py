@@ -26,8 +26,8 @@ PLAYED = """
 import asyncio, os, signal, sys
 from pathlib import Path
 import msgspec
-from quorate.third_party.witness import config, power
-from quorate.third_party.witness.power import Switchboard
+from quorate.arbiter_servers.witness import config, power
+from quorate.arbiter_servers.witness.power import Switchboard
 
 folder = Path(sys.argv[1])
 power.SETTINGS = msgspec.structs.replace(power.SETTINGS, fence_directories=(folder,))

@@ -8,10 +8,10 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any
 
+from quorate.base.frames import frame
 from quorate.console.manager import LiveCluster
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.frames import frame
 from quorate.model import entries
 from quorate.model.cib import operation_digest, status
 from quorate.model.messages import protocol

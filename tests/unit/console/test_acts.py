@@ -20,7 +20,7 @@ from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.messages import protocol
 from quorate.model.zones import UTC, LocalTime
-from quorate.simulation.life.cluster import first_settings
+from quorate.simulation.campaigns.life.cluster import first_settings
 from tests.unit.manager.test_arbitration_inputs import PERSON
 
 from .asking import Answer, asked

@@ -26,7 +26,7 @@ TOKEN = Token(name="t", user="root", scope="read", sha256=token_hash("qc_t"), cr
 CONSOLE = """
 import asyncio, sys
 from pathlib import Path
-from quorate.host.supervisor import preloading
+from quorate.supervisor import preloading
 from quorate.model.settings import Settings
 
 run = Path(sys.argv[1])

@@ -13,7 +13,7 @@ from quorate.console.cluster import Visitor
 from quorate.console.live import workers
 from quorate.console.manager import LiveCluster
 from quorate.console.values import Fault, Proof
-from quorate.simulation.life.cluster import first_settings
+from quorate.simulation.campaigns.life.cluster import first_settings
 from tests.waiting import PATIENCE_SECONDS
 
 from .standing import cluster, live

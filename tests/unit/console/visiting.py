@@ -9,8 +9,8 @@ from pathlib import Path
 
 import msgspec
 
+from quorate.base.frames import frame
 from quorate.console.access.entry import Entry
-from quorate.frames import frame
 from quorate.host.accounts import Gone
 from quorate.host.places import Places
 from quorate.model.messages import protocol, visits

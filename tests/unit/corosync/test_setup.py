@@ -11,14 +11,14 @@ import msgspec
 import pytest
 from click.testing import CliRunner, Result
 
-from quorate import locations
+from quorate.base import locations
+from quorate.cli.init import init
 from quorate.host.engine import corosync_process
 from quorate.host.places import PlaceError
 from quorate.model.settings import Settings
 from quorate.model.settings.corosync_change import plan
 from quorate.model.words import in_words
 from quorate.tools.setup.corosync import examine
-from quorate.tools.setup.init import init
 
 
 @pytest.fixture

@@ -11,9 +11,10 @@ import msgspec
 import pytest
 from click.testing import CliRunner
 
+from quorate.cli import detect as command
+from quorate.cli.detect import detect
 from quorate.core.detector import AddressSeen, NodeSeen, Observation, ProbeFailure, Role, Truth, judge
-from quorate.host.detector import command, report
-from quorate.host.detector.command import detect
+from quorate.host.detector import report
 from quorate.host.detector.probes import ProbeRound, addresses_in, dc_in, read_keepalived
 from quorate.host.probes import ProbeError
 from quorate.model.files import detector as detector_file

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from quorate.arbiter_servers.lock_service.config import PORT_DEFAULT
 from quorate.core.doctor import Facts, Finding, MachineFacts, Peer, Running, Severity, promises
 from quorate.core.doctor.facts import planned_promises, timing_of
 from quorate.core.doctor.quorum import LOCK_SERVICE_LINES
@@ -15,7 +16,6 @@ from quorate.model.promises import Promise, failover_ms
 from quorate.model.sentences import say
 from quorate.model.settings import Settings
 from quorate.model.words import LANGUAGES, in_words
-from quorate.third_party.lock_service.config import PORT_DEFAULT
 from quorate.tools.doctor import machine
 from quorate.tools.doctor.gathering import Gathered
 from quorate.tools.doctor.text import text

@@ -23,16 +23,18 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
-from quorate import command, handshake
+from quorate.base import handshake
+from quorate.cli import join
+from quorate.cli import main as command
+from quorate.cli.init import first_configuration
 from quorate.model.files import authkey
 from quorate.model.messages import enrolment
 from quorate.model.sentences import say
 from quorate.model.settings import Settings
 from quorate.model.settings import corosync as corosync_conf
 from quorate.model.words import SaidError
-from quorate.tools.enrolment import invite, join, keys, talk
+from quorate.tools.enrolment import invite, keys, talk
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.setup.init import first_configuration
 from tests.ports import free_port
 
 CODE = enrolment.new_code(secrets.choice)

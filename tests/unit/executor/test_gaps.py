@@ -15,8 +15,8 @@ from quorate.model.cib.recovery import hears_events, predict_recovery
 from quorate.model.cib.status import set_attribute
 from quorate.model.entries import ActionResult, HistoryCleared
 from quorate.model.ids import SECOND
-from quorate.simulation.daily.configuration import Piece, document, primitive
-from quorate.simulation.daily.run import Day
+from quorate.simulation.campaigns.daily.configuration import Piece, document, primitive
+from quorate.simulation.campaigns.daily.run import Day
 
 from .rig import NOTHING, ExecutorRig, request
 

@@ -7,7 +7,7 @@ import pytest
 from quorate.model.cib import Cib
 from quorate.model.fencing.advice import fencing_findings
 from quorate.model.words import in_words
-from quorate.tools.cli.crm_verify import findings
+from quorate.tools.pacemaker_commands.crm_verify import findings
 from tests.build import device
 from tests.unit.controller.rig import cib_with
 

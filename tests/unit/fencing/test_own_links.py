@@ -8,9 +8,9 @@ from quorate.model import entries
 from quorate.model.cib.private import set_private
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
-from quorate.simulation.random_faults.cluster import PlannedCluster
-from quorate.simulation.random_faults.pairs import plan_of
-from quorate.simulation.random_faults.plan import one_service
+from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
+from quorate.simulation.campaigns.random_faults.pairs import plan_of
+from quorate.simulation.campaigns.random_faults.plan import one_service
 
 from .test_fencer import lost, rig_with
 from .test_race import HEAD_START_MS, first_shot_ms, half

@@ -15,7 +15,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from quorate import frames
+from quorate.base import frames
 from quorate.core import effects, events
 from quorate.host.log import Log
 from quorate.host.manager.engine_client import EngineClient

@@ -12,12 +12,12 @@ from quorate.host.disk import coming
 from quorate.host.disk.service import arbiter_of
 from quorate.host.kept_settings import keep
 from quorate.host.log import Log
-from quorate.host.supervisor.children import Renewal, children_of
-from quorate.host.supervisor.engine_switch import EngineSwitch
-from quorate.host.supervisor.notify import Notifier
 from quorate.model.arbiters import COMING, Arbiter
 from quorate.model.settings import Settings
 from quorate.model.settings.agreed import Agreed
+from quorate.supervisor.children import Renewal, children_of
+from quorate.supervisor.engine_switch import EngineSwitch
+from quorate.supervisor.notify import Notifier
 from tests import build
 
 TABLE = '[console]\nlisten = "127.0.0.1:7480"\n'

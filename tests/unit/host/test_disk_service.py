@@ -16,13 +16,13 @@ import msgspec
 import pytest
 from click.testing import CliRunner, Result
 
-from quorate import frames
+from quorate.base import frames
+from quorate.cli import disk as disk_command
 from quorate.core.arbitration import disk_format as form
 from quorate.core.arbitration import disk_timing
 from quorate.host import clock, places
 from quorate.host.arbiters import Driver, Surroundings, open_driver
 from quorate.host.disk import coming
-from quorate.host.disk import command as disk_command
 from quorate.host.disk import setup as disk_setup
 from quorate.host.disk.access import DiskError, DiskFile, DiskThread, open_disk
 from quorate.host.disk.service import DiskService, disk_keys, socket_of, stamp_of

@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from quorate.host.commands import good_moment
-from quorate.host.commands.good_moment import GoodMoment
+from quorate.cli import good_moment
+from quorate.cli.good_moment import GoodMoment
 from quorate.host.places import Places
 from quorate.model.messages import protocol
-from quorate.simulation.life.cluster import first_settings
+from quorate.simulation.campaigns.life.cluster import first_settings
 
 
 @pytest.mark.parametrize(("other", "has_come"), [("far", True), ("n2", False)])

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate import frames
+from quorate.base import frames
 from quorate.core import events
 from quorate.host import clock, ipc
 from quorate.host.log import Log

@@ -15,14 +15,14 @@ from quorate.host.engine.adapters import LinkError
 from quorate.host.engine.adapters.udp import UdpLink
 from quorate.host.listening import METRICS, PAGES, place_of
 from quorate.host.log import Log
-from quorate.host.supervisor.listeners import Handed, Listeners
+from quorate.supervisor.listeners import Handed, Listeners
 from tests.ports import free_port
 
 NEXT = """
 import msgspec, os, sys
 from pathlib import Path
 from quorate.host.log import Log
-from quorate.host.supervisor.listeners import Handed, Listeners
+from quorate.supervisor.listeners import Handed, Listeners
 place = Path(sys.argv[1])
 handed = msgspec.json.decode(sys.argv[2], type=tuple[Handed, ...])
 listeners = Listeners(place, Log("n1", "supervisor", str(place / "log")), handed)

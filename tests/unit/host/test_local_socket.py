@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate import frames
+from quorate.base import frames
 from quorate.core.groups.machine import GroupLayer
 from quorate.host import clock
 from quorate.host.engine.local_socket import CONNECTIONS_MAX, LocalSocket

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate import frames
+from quorate.base import frames
 from quorate.host import manager_client
 from quorate.host.sockets import listen
 from quorate.host.sockets.exchange import NotRunning

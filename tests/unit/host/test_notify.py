@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.host.supervisor.notify import Notifier
+from quorate.supervisor.notify import Notifier
 
 
 @pytest.fixture

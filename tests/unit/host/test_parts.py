@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from quorate.host.engine.parts import BYTES_MAX, LIFE_NS, UNDER_WAY_MAX, Assembler, cut, is_of
 from quorate.model.engine import wire
-from quorate.simulation.group import engine_configuration
+from quorate.simulation.campaigns.group.cluster import engine_configuration
 
 ROOM = 1400
 SENDER = (0, 2)

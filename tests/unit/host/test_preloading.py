@@ -6,14 +6,14 @@ import subprocess
 import sys
 from pathlib import Path
 
-from quorate.host.supervisor import preloading
+from quorate.supervisor import preloading
 from tests import build
 from tests.waiting import PATIENCE_SECONDS
 
 # The tool server, as the supervisor forks it, until it listens. Prints what it has imported itself.
 SERVER = """
 import os, sys, threading, time
-from quorate.host.supervisor import preloading
+from quorate.supervisor import preloading
 from quorate.model.settings import Settings
 
 run = sys.argv[1]
@@ -48,5 +48,5 @@ def test_the_tool_server_imports_nothing_itself(tmp_path: Path) -> None:
 
 
 def test_a_console_that_cannot_be_loaded_does_not_end_the_supervisor() -> None:
-    preloading.load_late(("quorate.host.supervisor.preloading", "quorate.no_such_module"))
+    preloading.load_late(("quorate.supervisor.preloading", "quorate.no_such_module"))
     assert "quorate.no_such_module" not in sys.modules

@@ -13,14 +13,14 @@ import click
 import pytest
 from click.testing import CliRunner
 
+from quorate.cli.reload import reload
 from quorate.host import clock, places, state_format
-from quorate.host.commands.reload import reload
 from quorate.host.manager.storage import Storage
 from quorate.host.stamp import StampReader, StampWriter
-from quorate.host.supervisor import handover, reloading, trial
-from quorate.host.supervisor.children import Child
-from quorate.host.supervisor.succession import Replacement
 from quorate.model.entries import Position
+from quorate.supervisor import handover, reloading, trial
+from quorate.supervisor.children import Child
+from quorate.supervisor.succession import Replacement
 from tests import build
 from tests.waiting import PATIENCE_SECONDS, until
 
@@ -137,7 +137,7 @@ MAKES_WAY = """
 import os, subprocess, sys
 from pathlib import Path
 from quorate.host import realtime
-from quorate.host.supervisor import handover
+from quorate.supervisor import handover
 parent = os.getpid()
 child = subprocess.Popen(["sleep", "600"], preexec_fn=lambda: realtime.end_with_parent(parent))
 print(child.pid, flush=True)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.host.commands.key import report
+from quorate.cli.key import report
 from quorate.host.engine.rotation import TELL_NS, Rotation
 from quorate.host.engine.seal import Seal, SealBroken
 from quorate.model.engine import wire

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate import atomic_file
+from quorate.base import atomic_file
 from quorate.core import events
 from quorate.host import places, run_reserve
 from quorate.host.agents.agents_log import VARIABLE, AgentsLog

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from quorate.arbiter_servers.lock_service.server import say
 from quorate.host import keys
 from quorate.host.log import Log
 from quorate.host.log_for_others import LogForOthers
@@ -18,7 +19,6 @@ from quorate.host.stamp import StampReader, StampWriter
 from quorate.model.files import authkey
 from quorate.model.words.english.reports import SENTENCES
 from quorate.model.words.reports import sentence
-from quorate.third_party.lock_service.server import say
 from tests.waiting import PATIENCE_SECONDS
 
 KEY = authkey.AuthKey(epoch=3, secret=bytes(range(32)))

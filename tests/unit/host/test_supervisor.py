@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.host.supervisor import supervisor
+from quorate.supervisor import supervisor
 from tests import build
 from tests.waiting import PATIENCE_SECONDS, until
 
@@ -31,7 +31,7 @@ PROGRAM = '''
 import os, signal, sys, time
 from pathlib import Path
 from quorate.host import clock, places
-from quorate.host.supervisor import supervisor
+from quorate.supervisor import supervisor
 from quorate.host.log import Log
 from quorate.host.stamp import StampWriter
 from quorate.model.settings import Settings

@@ -6,8 +6,8 @@ import subprocess
 import sys
 from pathlib import Path
 
-from quorate.host.supervisor import preloading
 from quorate.model.settings import Settings
+from quorate.supervisor import preloading
 from tests import build
 from tests.waiting import PATIENCE_SECONDS
 
@@ -42,7 +42,7 @@ CIB = b"""<cib validate-with="pacemaker-3.9" admin_epoch="0" epoch="1" num_updat
 PROGRAM = f"""
 import contextlib, importlib, sys
 from quorate.host import clock
-from quorate.host.supervisor import preloading
+from quorate.supervisor import preloading
 from quorate.model.agents import AgentError, parse_metadata
 from quorate.model.sentences import say
 from quorate.model.settings import Settings

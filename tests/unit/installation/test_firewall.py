@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
+from quorate.arbiter_servers.lock_service import config as arbiter
+from quorate.arbiter_servers.witness import config as witness
 from quorate.lab.relay import CONSOLE_PORT
 from quorate.model.messages import enrolment, remote
 from quorate.model.settings.options import OPTIONS
-from quorate.third_party.lock_service import config as arbiter
-from quorate.third_party.witness import config as witness
 
 FILES = Path(__file__).parents[3] / "packages/firewall"
 PORTS = {

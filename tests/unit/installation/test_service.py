@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
+from quorate.cli.init import init
 from quorate.tools.installation import places
-from quorate.tools.setup.init import init
 
 UNIT = "quorate.service"
 BY_SYSTEMD, BY_HAND = "systemctl enable --now quorate", "quorate run"

@@ -8,8 +8,9 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
+from quorate.cli import setup as command
 from quorate.tools.failure import Exit
-from quorate.tools.installation import command, places
+from quorate.tools.installation import places
 
 PREFIX = Path("/opt/quorate")
 

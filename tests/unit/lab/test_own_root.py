@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
+from quorate.cli.lab import lab
 from quorate.lab import own_root
-from quorate.lab.command import lab
 from tests.waiting import until
 
 

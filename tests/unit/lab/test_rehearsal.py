@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from lxml import etree
 
-from quorate.lab.command import RehearsalError, nodes_of, rehearsed
+from quorate.cli.lab import RehearsalError, nodes_of, rehearsed
 
 CIB = etree.fromstring("""\
 <cib><configuration><crm_config/>

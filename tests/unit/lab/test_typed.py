@@ -6,8 +6,8 @@ import sys
 from pathlib import Path
 
 import pytest
-
 from laboratory import arguments
+
 from quorate.lab.lab import typed
 
 

@@ -6,10 +6,10 @@ import re
 
 import pytest
 
+from quorate.arbiter_servers.lock_service.access import AccessDenied, Tokens, new_token, plain_client, token_hash
+from quorate.arbiter_servers.lock_service.config import ArbiterConfig, PlainClient, TokenClient, example, parse
 from quorate.host.web.access import Rates
 from quorate.model.settings import SettingsError
-from quorate.third_party.lock_service.access import AccessDenied, Tokens, new_token, plain_client, token_hash
-from quorate.third_party.lock_service.config import ArbiterConfig, PlainClient, TokenClient, example, parse
 
 HASH = "a" * 64
 CLIENT = f'[[clients]]\nname = "n1"\ntoken_sha256 = "{HASH}"\n'

@@ -11,12 +11,12 @@ from typing import Any
 import msgspec
 import pytest
 
+from quorate.arbiter_servers.lock_service.config import ArbiterConfig, TokenClient
+from quorate.arbiter_servers.lock_service.service import LockService, Metrics, Unavailable
+from quorate.arbiter_servers.lock_service.sqlite_store import SqliteStore
+from quorate.arbiter_servers.lock_service.store import Batch, Contents, StoreError
 from quorate.core.locks import Lock, LockOutcome, LockRequest, Wish
 from quorate.model.arbiters import Operation
-from quorate.third_party.lock_service.config import ArbiterConfig, TokenClient
-from quorate.third_party.lock_service.service import LockService, Metrics, Unavailable
-from quorate.third_party.lock_service.sqlite_store import SqliteStore
-from quorate.third_party.lock_service.store import Batch, Contents, StoreError
 from tests.waiting import PATIENCE_SECONDS
 
 CONFIGURATION = ArbiterConfig(clients=(TokenClient(name="n1", token_sha256="a" * 64),))
@@ -253,7 +253,7 @@ def test_only_one_may_have_the_file(tmp_path: Path):
 
 
 def test_what_threatens_the_store_is_said_when_it_begins(monkeypatch: pytest.MonkeyPatch):
-    monkeypatch.setattr("quorate.third_party.lock_service.service.TEND_SECONDS", 0)
+    monkeypatch.setattr("quorate.arbiter_servers.lock_service.service.TEND_SECONDS", 0)
     store = FakeStore()
     store.troubles = [(), ("full",), ("full", "slow"), (), ("full",)]
     said: list[str] = []

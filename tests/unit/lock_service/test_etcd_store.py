@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
+from quorate.arbiter_servers.lock_service.config import Etcd
+from quorate.arbiter_servers.lock_service.etcd_store import EtcdStore
+from quorate.arbiter_servers.lock_service.store import Batch, StoreError
 from quorate.core.locks import Lock
-from quorate.third_party.lock_service.config import Etcd
-from quorate.third_party.lock_service.etcd_store import EtcdStore
-from quorate.third_party.lock_service.store import Batch, StoreError
 from tests.unit.lock_service.etcd_mock import EtcdMock, etcd_mock
 
 

@@ -130,7 +130,7 @@ def test_what_matches_nothing_is_answered_without_the_log(node: Watched) -> None
 
 
 def test_commands_do_the_costly_searches_themselves(node: Watched) -> None:
-    from quorate.tools import cli
+    from quorate.tools import pacemaker_commands as cli
     from quorate.tools.invocation import captured
 
     wire = UserWire(node, "mover")

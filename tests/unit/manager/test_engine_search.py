@@ -11,8 +11,8 @@ from quorate.core.manager import Manager
 from quorate.model.ids import SECOND
 from quorate.model.settings.agreed import Agreed
 from quorate.model.settings.changes import options_set
-from quorate.simulation.daily import idle
-from quorate.simulation.life.cluster import AdministeredCluster
+from quorate.simulation import idle
+from quorate.simulation.campaigns.life.cluster import AdministeredCluster
 from quorate.simulation.observers import Observer
 from quorate.simulation.world import World
 

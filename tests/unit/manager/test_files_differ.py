@@ -12,9 +12,9 @@ from quorate.core.quorum.rights import Electorate, QuorumFacts, rights
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.settings.agreed import Agreed
-from quorate.simulation.daily import idle
-from quorate.simulation.daily.checkers import Health, Owners
-from quorate.simulation.life.cluster import AdministeredCluster, first_settings
+from quorate.simulation import idle
+from quorate.simulation.campaigns.daily.checkers import Health, Owners
+from quorate.simulation.campaigns.life.cluster import AdministeredCluster, first_settings
 from quorate.simulation.world import World
 
 PAIR, THREE = (Agreed.of(first_settings(names)) for names in (["n1", "n2"], ["n1", "n2", "n3"]))

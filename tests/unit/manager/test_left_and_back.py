@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from quorate.model.ids import SECOND
 from quorate.model.settings.changes import node_removed
-from quorate.simulation.life.cluster import AdministeredCluster
+from quorate.simulation.campaigns.life.cluster import AdministeredCluster
 from quorate.simulation.world import World
 
 from .test_settings import Life

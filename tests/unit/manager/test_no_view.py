@@ -5,7 +5,7 @@ from __future__ import annotations
 from quorate.core.manager.no_view import NO_VIEW_STOP_NS
 from quorate.model.engine import group
 from quorate.model.ids import SECOND
-from quorate.simulation.life.cluster import AdministeredCluster
+from quorate.simulation.campaigns.life.cluster import AdministeredCluster
 from quorate.simulation.world import World
 
 

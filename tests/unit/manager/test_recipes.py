@@ -10,7 +10,7 @@ from lxml import etree
 from quorate.model.cib import Cib, acl
 from quorate.model.messages import protocol
 from quorate.model.secrets import SECRET_NAMES, names_a_secret
-from quorate.tools import cli
+from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import captured
 from tests.build import primitive
 from tests.recipes import HARM, PROMISED, READER, history, options, reader, recipes, record, transient
@@ -54,7 +54,7 @@ def lists(tmp_path_factory: pytest.TempPathFactory) -> str:
 
     def crm(*words: str) -> None:
         call, _, err = captured("crm", "-F", "configure", *words, environ={"CIB_file": str(file), "USER": "root"})
-        assert cli.execute(call) == 0, err.getvalue()
+        assert pacemaker_commands.execute(call) == 0, err.getvalue()
 
     crm("role", READER, *reader())
     for name, words in ROLES.items():

@@ -28,7 +28,7 @@ from quorate.model.sentences import say
 from quorate.model.settings.agreed import Agreed
 from quorate.model.settings.changes import link_changed, node_removed
 from quorate.model.words import has_words
-from quorate.simulation.life.cluster import first_settings
+from quorate.simulation.campaigns.life.cluster import first_settings
 
 from .rig import ManagerRig
 

@@ -14,7 +14,7 @@ from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.messages import protocol
 from quorate.model.messages.rights import ROWS, RequestRights
-from quorate.tools import cli
+from quorate.tools import pacemaker_commands
 from quorate.tools.client import _expect
 from quorate.tools.invocation import captured
 
@@ -78,7 +78,7 @@ def node() -> ManagerRig:
 def run(node: ManagerRig, who: str, *words: str) -> tuple[int, str, str]:
     call, out, err = captured(*words)
     call.wire = UserWire(node, who)
-    return cli.execute(call), out.getvalue(), err.getvalue()
+    return pacemaker_commands.execute(call), out.getvalue(), err.getvalue()
 
 
 @pytest.mark.parametrize("words", [("crm_mon", "-1"), ("crm_mon", "-1", "--output-as=xml"), ("crm", "status")])

@@ -18,9 +18,9 @@ from quorate.model.sentences import say
 from quorate.model.settings.agreed import Agreed
 from quorate.model.settings.changes import node_added, node_removed, options_set
 from quorate.model.words import in_words
-from quorate.simulation.daily import idle
-from quorate.simulation.daily.checkers import Health, Owners
-from quorate.simulation.life.cluster import AdministeredCluster, address, first_settings
+from quorate.simulation import idle
+from quorate.simulation.campaigns.daily.checkers import Health, Owners
+from quorate.simulation.campaigns.life.cluster import AdministeredCluster, address, first_settings
 from quorate.simulation.observers import Observer
 from quorate.simulation.world import World
 

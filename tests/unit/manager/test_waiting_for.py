@@ -22,7 +22,7 @@ from quorate.model.engine import group
 from quorate.model.ids import SECOND, NodeId
 from quorate.model.messages import protocol
 from quorate.model.words import in_words
-from quorate.simulation.group import engine_configuration
+from quorate.simulation.campaigns.group.cluster import engine_configuration
 
 from .test_arbitration_inputs import LOCK, WithArbiters
 from .test_fates import Several

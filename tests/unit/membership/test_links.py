@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from quorate.core.membership.links import BEATS_TO_PROVE, FailureDetector
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
-from quorate.simulation.group import engine_configuration
+from quorate.simulation.campaigns.group.cluster import engine_configuration
 
 PEER = NodeId(2)
 BEAT = 100 * MILLISECOND

@@ -5,7 +5,7 @@ from __future__ import annotations
 from quorate.core.membership.links import FailureDetector, LinkTurn
 from quorate.core.membership.steadiness import CALM_AFTER_TROUBLE_NS, CALM_NS, Steadiness
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
-from quorate.simulation.group import engine_configuration
+from quorate.simulation.campaigns.group.cluster import engine_configuration
 
 PEER, OTHER = NodeId(2), NodeId(3)
 BEAT = 25 * MILLISECOND

@@ -7,7 +7,7 @@ from quorate.core.membership.links import FailureDetector
 from quorate.core.messaging.conversation import Conversation
 from quorate.core.messaging.outbox import Outbox
 from quorate.model.engine import wire
-from quorate.simulation.group import engine_configuration
+from quorate.simulation.campaigns.group.cluster import engine_configuration
 
 
 def newcomer() -> Conversation:

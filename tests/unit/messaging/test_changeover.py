@@ -12,7 +12,7 @@ from quorate.core.messaging.interface import LinkTrouble, ManagerRequest, Starte
 from quorate.model.engine import group
 from quorate.model.ids import SECOND, NodeId
 from quorate.model.settings import SerialLink
-from quorate.simulation.group_changes import ChangingCluster, agreed
+from quorate.simulation.campaigns.group.changes import ChangingCluster, agreed
 
 ME = NodeId(1)
 

@@ -26,7 +26,7 @@ from quorate.core.messaging.interface import (
 )
 from quorate.model.engine import group, wire
 from quorate.model.ids import MILLISECOND, SECOND, NodeId, ViewId
-from quorate.simulation.group import engine_configuration
+from quorate.simulation.campaigns.group.cluster import engine_configuration
 from tests.rig import Rig
 
 

@@ -6,7 +6,7 @@ import msgspec
 
 from quorate.core.membership.configuration import LinkKind
 from quorate.model.engine import group, wire
-from quorate.simulation.group import EngineNode, engine_configuration
+from quorate.simulation.campaigns.group.cluster import EngineNode, engine_configuration
 from quorate.simulation.network import Network
 from quorate.simulation.world import World
 

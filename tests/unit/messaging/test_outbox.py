@@ -7,7 +7,7 @@ from quorate.core.messaging.interface import CancelTimer, Priority, SendPacket, 
 from quorate.core.messaging.outbox import BURST_BYTES, PACED_PACKETS_MAX, Outbox
 from quorate.model.engine import wire
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
-from quorate.simulation.group import engine_configuration
+from quorate.simulation.campaigns.group.cluster import engine_configuration
 
 PEER = NodeId(2)
 

@@ -10,7 +10,7 @@ from quorate.model.cib import Cib
 from quorate.model.migration.configuration import differences, first_cib
 from quorate.model.migration.members import Member
 from quorate.model.migration.old_defaults import old_defaults, old_sets
-from quorate.tools import cli
+from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import captured
 from tests import build
 
@@ -68,7 +68,7 @@ def test_an_upgrade_takes_them_to_their_new_place(words: tuple[str, ...], tmp_pa
     file = tmp_path / "cib.xml"
     file.write_bytes(document().serialize())
     call, _, err = captured(*words, environ={"CIB_file": str(file)})
-    assert (cli.execute(call), err.getvalue()) == (0, "")
+    assert (pacemaker_commands.execute(call), err.getvalue()) == (0, "")
     upgraded = Cib.parse(file.read_bytes())
     assert written(upgraded) == MEANT
     assert upgraded.root.get("validate-with") == "pacemaker-3.9"

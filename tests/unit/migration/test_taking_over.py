@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner, Result
 
+from quorate.cli.import_ import import_
 from quorate.model.cib import Cib, options_at, parse_fragment
 from quorate.model.cib.holdings import holders
 from quorate.model.files import authkey
@@ -19,7 +20,6 @@ from quorate.model.settings import Settings
 from quorate.tools.doctor.stored import read_configuration
 from quorate.tools.failure import CommandFailed
 from quorate.tools.migration import peer, steps
-from quorate.tools.migration.command import import_
 from tests.unit.doctor.test_departure import running
 
 CONF = """# Größe in latin-1

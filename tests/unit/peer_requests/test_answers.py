@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.frames import HEADER_BYTES, frame
+from quorate.base.frames import HEADER_BYTES, frame
 from quorate.host.alerts.answering import QUESTION_BYTES_MAX, SOCKET
 from quorate.host.sockets import listen
 from quorate.model.messages import protocol

@@ -15,8 +15,8 @@ import msgspec
 import pytest
 from click.testing import CliRunner, Result
 
-from quorate.console.access import command
-from quorate.frames import frame
+from quorate.base.frames import frame
+from quorate.cli import console
 from quorate.host.listening import forget_place, name_place
 from quorate.host.places import Places
 from quorate.model.access.table import CONNECTIONS, LOGIN
@@ -51,7 +51,7 @@ def opened(directory: Path, *words: str, made: LoginSocket | None = None) -> Res
 
     async def run() -> Result:
         async with await asyncio.start_unix_server((made or house(directory)).connected, directory / "door.sock"):
-            return await asyncio.to_thread(RUNNER.invoke, command.console, ["open", *words], standalone_mode=False)
+            return await asyncio.to_thread(RUNNER.invoke, console.console, ["open", *words], standalone_mode=False)
 
     return asyncio.run(asyncio.wait_for(run(), PATIENCE_SECONDS))
 
@@ -98,11 +98,11 @@ def test_what_is_not_ready_says_so(node: Path, monkeypatch: pytest.MonkeyPatch) 
     forget_place(node)
     assert "it is being started" in opened(node, made=made).stderr
     (node / "door.sock").unlink()
-    done = RUNNER.invoke(command.console, ["open"], standalone_mode=False)
+    done = RUNNER.invoke(console.console, ["open"], standalone_mode=False)
     assert done.return_value != 0 and "under [console]" in done.stderr
     (node / "quorate.toml").write_text(build.settings_toml() + '[console]\nlisten = "127.0.0.1:7480"\n')
     monkeypatch.setenv("QUORATE_CONFIG", str(node / "quorate.toml"))
-    done = RUNNER.invoke(command.console, ["open"], standalone_mode=False)
+    done = RUNNER.invoke(console.console, ["open"], standalone_mode=False)
     assert done.return_value != 0 and "does not run yet" in done.stderr
 
 
@@ -129,7 +129,7 @@ def test_half_questions_of_one_keep_no_other_out(node: Path, monkeypatch: pytest
             for reader, _ in half[LOGIN.limits[CONNECTIONS].each :]:
                 assert await reader.read() == b"", "one too many of the same user"
             be(monkeypatch, 0, member=False)
-            done = await asyncio.to_thread(RUNNER.invoke, command.console, ["open"], standalone_mode=False)
+            done = await asyncio.to_thread(RUNNER.invoke, console.console, ["open"], standalone_mode=False)
             for _, writer in half:
                 writer.close()
             return len(half), done

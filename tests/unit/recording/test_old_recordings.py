@@ -9,9 +9,9 @@ import msgspec
 import pytest
 from click.testing import CliRunner
 
-from quorate.analysis.replay import command
 from quorate.analysis.replay.player import Player
 from quorate.analysis.replay.sources import Film
+from quorate.cli import replay
 from quorate.core.manager import Manager
 from quorate.core.recording import checkpoint, migrations, moments
 from quorate.core.recording.masked import masked
@@ -60,7 +60,7 @@ def test_a_recording_leads_to_the_state_that_its_release_had(name: str) -> None:
 @pytest.mark.parametrize("name", CASES)
 def test_replay_shows_a_recording(name: str, tmp_path: Path) -> None:
     (tmp_path / "00000001.rec").write_bytes(CASES[name].data)
-    result = CliRunner().invoke(command.replay, [str(tmp_path)])
+    result = CliRunner().invoke(replay.replay, [str(tmp_path)])
     assert result.exit_code == 0, result.output
     assert "\nQuorum:" in result.output and "cannot" not in result.output.partition("\nQuorum:")[0]
 
@@ -123,8 +123,8 @@ def test_a_retired_event_is_skipped_and_is_not_passed_on_in_a_report(monkeypatch
 def test_replay_fails_only_if_no_recording_can_be_played(tmp_path: Path) -> None:
     damaged = msgspec.structs.replace(opened(LOCK)[0], node="n9", checkpoint=b"damaged")
     (tmp_path / "00000001.rec").write_bytes(Frames().begin(damaged))
-    result = CliRunner().invoke(command.replay, [str(tmp_path)])
+    result = CliRunner().invoke(replay.replay, [str(tmp_path)])
     assert result.exit_code == Exit.DATAERR and "cannot be played" in result.output
     (tmp_path / "00000002.rec").write_bytes(LOCK)
-    result = CliRunner().invoke(command.replay, [str(tmp_path)])
+    result = CliRunner().invoke(replay.replay, [str(tmp_path)])
     assert result.exit_code == 0 and "cannot be played" in result.output

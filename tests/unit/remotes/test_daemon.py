@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 from click.testing import CliRunner
 
+from quorate.cli.remote import run
 from quorate.core import effects, events
 from quorate.core.remotes.node import Say
 from quorate.host.log import Log
@@ -20,7 +21,7 @@ from quorate.host.manager.daemon import Daemon as ManagerDaemon
 from quorate.host.manager.inbox import Inbox
 from quorate.host.remote import daemon
 from quorate.host.remote.calls import Calls
-from quorate.host.remote.daemon import CALLERS_MAX, Daemon, run
+from quorate.host.remote.daemon import CALLERS_MAX, Daemon
 from quorate.host.remote.link import ClusterSide, LinkBroken, RemoteLink
 from quorate.host.secrets import SecretStore
 from quorate.model.entries import ActionRequest

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.handshake import HELLO_BYTES, Forged
+from quorate.base.handshake import HELLO_BYTES, Forged
 from quorate.host.remote.link import ClusterSide, answered
 from quorate.model.files import remote_key
 from quorate.model.files.authkey import AuthKey, AuthKeyError

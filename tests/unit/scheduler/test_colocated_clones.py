@@ -12,8 +12,8 @@ from quorate.core.scheduler.placement.colocations import add_colocated_scores
 from quorate.core.scheduler.placement.utilization import ban_insufficient_capacity, colocated_resources
 from quorate.core.scheduler.working_set import Resource, Role, WorkingSet
 from quorate.model.values import INFINITY
-from quorate.tools.cli.crm_simulate import main
 from quorate.tools.invocation import Invocation
+from quorate.tools.pacemaker_commands.crm_simulate import main
 from tests.build import NOW, history, live_cib, meta, primitive
 from tests.unit.scheduler.test_schedule import DUMMY, actions
 

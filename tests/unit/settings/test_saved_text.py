@@ -13,12 +13,12 @@ from urllib.parse import urlsplit
 
 import pytest
 
+from quorate.arbiter_servers.lock_service import etcd_store
+from quorate.arbiter_servers.witness.config import Power
+from quorate.arbiter_servers.witness.power import parameters
 from quorate.host.arbiters.lock import read_token
 from quorate.model.files.saved_text import secret_in, text_of
 from quorate.model.harmless import unseen, visible
-from quorate.third_party.lock_service import etcd_store
-from quorate.third_party.witness.config import Power
-from quorate.third_party.witness.power import parameters
 
 ROOT = Path(__file__).parents[3]
 

@@ -9,12 +9,12 @@ from pathlib import Path
 
 import pytest
 
-from quorate import command
+from quorate.cli import keygen
+from quorate.cli import main as command
 from quorate.model.files import authkey
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
 from quorate.tools.installation import accounts
-from quorate.tools.setup import keygen
 from tests.ports import free_port
 
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import msgspec
 from lxml import etree
 
-from quorate.tools import cli
+from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import captured
 
 CIB = """\
@@ -106,7 +106,7 @@ class Shell:
 
     def run(self, *words: str, stdin: str = "") -> Done:
         call, out, err = captured("crm", *words, environ=self.environ, stdin=stdin.encode(), cwd=str(self.directory))
-        code = cli.execute(call)
+        code = pacemaker_commands.execute(call)
         return Done(code, out.getvalue(), err.getvalue(), self.path.read_text())
 
     def configure(self, *lines: str) -> Done:

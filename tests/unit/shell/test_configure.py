@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.tools.cli import execute
+from quorate.tools.pacemaker_commands import execute
 
 from .shells import CIB, Shell
 

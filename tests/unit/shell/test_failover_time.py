@@ -9,7 +9,7 @@ from lxml import etree
 
 from quorate.model.cib import Cib
 from quorate.model.cib.options import option_texts
-from quorate.tools import cli
+from quorate.tools import pacemaker_commands
 from quorate.tools.history.restore import as_it_was
 from quorate.tools.invocation import captured
 from quorate.tools.shell import completions
@@ -38,7 +38,7 @@ def load(shell: Shell, method: str, text: str) -> Done:
 
 def run(*words: str, **environ: str) -> tuple[int, str]:
     call, out, err = captured(*words, environ=environ)
-    return cli.execute(call), out.getvalue() + err.getvalue()
+    return pacemaker_commands.execute(call), out.getvalue() + err.getvalue()
 
 
 @pytest.mark.parametrize("method", ["update", "replace", "push"])

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.tools.cli import execute
-from quorate.tools.cli.crm import needs_caller
 from quorate.tools.invocation import captured
+from quorate.tools.pacemaker_commands import execute
+from quorate.tools.pacemaker_commands.crm import needs_caller
 from quorate.tools.shell import levels
 from quorate.tools.shell.interactive import complete, place_of
 from quorate.tools.shell.main import UsageError, parse_line

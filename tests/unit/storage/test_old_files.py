@@ -10,12 +10,12 @@ from pathlib import Path
 
 import pytest
 
+from quorate.arbiter_servers.lock_service.sqlite_store import SqliteStore
 from quorate.core.arbitration import disk_format as form
 from quorate.host import keys
 from quorate.host.alerts.journal import AlertJournal
 from quorate.host.disk.access import open_disk
 from quorate.model import alerts
-from quorate.third_party.lock_service.sqlite_store import SqliteStore
 
 SAMPLES = {
     "authkey": (

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate import atomic_file
+from quorate.base import atomic_file
 from quorate.core.events import StoredState
 from quorate.host.manager import storage as module
 from quorate.host.manager.storage import PROMISE_GAP, Storage, StorageError

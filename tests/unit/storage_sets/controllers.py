@@ -8,13 +8,13 @@ import msgspec
 from click.testing import CliRunner, Result
 from lxml import etree
 
+from quorate.cli.storage import storage
 from quorate.core.scheduler import schedule, unpack
 from quorate.model.cib import Cib
 from quorate.model.cib.status import set_attribute
 from quorate.tools.monitor.storage_sets import SetState, states
 from quorate.tools.simulate.execution import Execution
 from quorate.tools.simulate.injection import inject
-from quorate.tools.storage.command import storage
 
 NOW = 1_800_000_000
 A, B = "controller-1", "controller-2"

@@ -17,10 +17,11 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from quorate import claims, frames
+from quorate import claims
+from quorate.base import frames
+from quorate.cli.claim import claim
 from quorate.model.store import requests as rq
 from quorate.tools.store import holding
-from quorate.tools.store.claim import claim
 from tests.waiting import until
 
 Answers = Callable[[object], object]
@@ -194,7 +195,7 @@ def test_what_a_program_raises_is_not_hidden(store: Played) -> None:
 IN_TERMINAL = """
 import fcntl, termios
 fcntl.ioctl(0, termios.TIOCSCTTY, 0)
-from quorate.tools.store.claim import claim
+from quorate.cli.claim import claim
 claim(["backup", "--", "sh", "-c", "read word && echo got $word"])
 """
 

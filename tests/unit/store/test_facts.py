@@ -9,7 +9,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from quorate import frames
+from quorate.base import frames
 from quorate.core.store.events import ManagerKnows
 from quorate.model.messages import protocol
 from quorate.model.messages.protocol import FenceRecord, NodeFacts, StatusReply

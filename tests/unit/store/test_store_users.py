@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from quorate import frames
+from quorate.base import frames
 from quorate.core.store import clients
 from quorate.host import clock
 from quorate.host.listening import bound

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from quorate import frames
+from quorate.base import frames
 from quorate.core.store import events as ev
 from quorate.model.store import requests
 from quorate.model.store.entries import Event, KeyValue, Put, Transaction

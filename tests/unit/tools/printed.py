@@ -15,8 +15,8 @@ from pathlib import Path
 import click
 import msgspec
 
-from quorate.command import SUBCOMMANDS, quorate
-from quorate.tools import cli
+from quorate.cli.main import SUBCOMMANDS, quorate
+from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import COMMANDS
 from quorate.tools.shell import levels
 from quorate.tools.shell.agents import AgentBook
@@ -27,8 +27,8 @@ from quorate.tools.shell.navigator import BUILTIN
 
 SOURCE = Path(__file__).parents[3] / "src" / "quorate"
 OTHERS = {
-    "quorate-arbiter": "quorate.third_party.lock_service.command:main",
-    "quorate-witness": "quorate.third_party.witness.command:main",
+    "quorate-arbiter": "quorate.cli.quorate_arbiter:main",
+    "quorate-witness": "quorate.cli.quorate_witness:main",
 }
 PROGRAMS = sorted([*COMMANDS, *OTHERS, "quorate"], key=len, reverse=True)
 _PROGRAM = rf"(?:{'|'.join(PROGRAMS)})(?![\w-])"
@@ -151,7 +151,7 @@ def parse_command(text: str) -> None:
     if program == "crm":
         _parse_crm(words)
     elif program in COMMANDS:
-        module = cli.module_of(program)
+        module = pacemaker_commands.module_of(program)
         if hasattr(module, "TABLE"):
             module.TABLE.parse(words)
     elif program == "quorate":

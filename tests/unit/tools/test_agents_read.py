@@ -12,7 +12,7 @@ import pytest
 
 from quorate.model.cib import Cib
 from quorate.model.messages import protocol
-from quorate.tools import cli
+from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import captured
 
 from .fake_manager import FakeManager
@@ -51,7 +51,7 @@ def with_operations(manager: FakeManager, operations: str) -> None:
 
 def ask(manager: FakeManager, *words: str) -> str:
     call, out, err = captured(*words, environ={"QUORATE_RUN": manager.directory})
-    assert cli.execute(call) == 0, err.getvalue()
+    assert pacemaker_commands.execute(call) == 0, err.getvalue()
     return out.getvalue()
 
 
@@ -75,7 +75,7 @@ def test_the_configuration_may_come_through_a_pipe_without_a_schema() -> None:
         pipe.write(CLUSTER.format(operations=PROMOTED).replace("pacemaker-3.9", "none"))
     try:
         call, out, err = captured("crm_mon", "-1X", environ={"CIB_file": f"/dev/fd/{reader}"})
-        assert cli.execute(call) == 0, err.getvalue()
+        assert pacemaker_commands.execute(call) == 0, err.getvalue()
     finally:
         os.close(reader)
     assert search(out.getvalue(), GALERA)[0] == 0
@@ -157,5 +157,5 @@ def test_members_and_attributes_as_words(manager: FakeManager) -> None:
 def test_without_a_cluster_the_message_says_not_connected(tmp_path: Path) -> None:
     """The agents of Xen and libvirt leave utilization alone then."""
     call, _, err = captured("crm_resource", "-Q", "-r", "vm", "-z", "-g", "cpu", environ={"QUORATE_RUN": str(tmp_path)})
-    assert cli.execute(call) == 102
+    assert pacemaker_commands.execute(call) == 102
     assert search(err.getvalue(), 'grep -e "not connected"')[0] == 0

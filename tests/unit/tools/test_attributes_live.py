@@ -9,7 +9,7 @@ import pytest
 from lxml import etree
 
 from quorate.model.messages import protocol
-from quorate.tools import cli
+from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import captured
 
 from .fake_manager import FakeManager
@@ -23,7 +23,7 @@ def manager(tmp_path: Path) -> Iterator[FakeManager]:
 
 def run(manager: FakeManager, *words: str, **environ: str) -> tuple[int, str, str]:
     call, out, err = captured(*words, environ={"QUORATE_RUN": manager.directory, **environ})
-    return cli.execute(call), out.getvalue(), err.getvalue()
+    return pacemaker_commands.execute(call), out.getvalue(), err.getvalue()
 
 
 def sets(manager: FakeManager) -> list[protocol.AttributeSet]:

@@ -8,8 +8,8 @@ import pytest
 from lxml import etree
 
 from quorate.core.scheduler import schedule
-from quorate.tools.cli import execute
 from quorate.tools.invocation import captured
+from quorate.tools.pacemaker_commands import execute
 from tests import build
 from tests.build import primitive
 

@@ -12,10 +12,10 @@ from lxml import etree
 from quorate.host.secrets import SecretError, SecretStore
 from quorate.model.messages import courier
 from quorate.model.messages.courier import NodeAnswer, PeerAnswers
-from quorate.tools import cli
-from quorate.tools.cli import cibsecret
+from quorate.tools import pacemaker_commands
 from quorate.tools.failure import CommandFailed
 from quorate.tools.invocation import captured
+from quorate.tools.pacemaker_commands import cibsecret
 
 CIB = """<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0"><configuration>
 <crm_config/><nodes/><resources><primitive id="f" class="stonith" type="fence_x"><instance_attributes id="f-p">
@@ -63,7 +63,7 @@ class Nodes:
 
     def run(self, *words: str, stdin: bytes = b"") -> tuple[int, str, str]:
         call, out, err = captured("cibsecret", *words, environ={"CIB_file": str(self.cib)}, stdin=stdin)
-        code = cli.execute(call)
+        code = pacemaker_commands.execute(call)
         assert isinstance(out, io.StringIO)
         return code, out.getvalue(), err.getvalue()
 

@@ -8,7 +8,7 @@ import pytest
 
 from quorate.model.cib import Cib
 from quorate.model.messages import protocol
-from quorate.tools import cli
+from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import captured
 
 from .fake_manager import CIB, FakeManager
@@ -23,7 +23,7 @@ def asked(directory: Path, rc: bytes, *words: str) -> list[tuple[str | None, str
     with FakeManager(str(directory)) as manager:
         manager.cib = Cib.parse(CIB.replace(b"</lrm_resource>", MONITOR % {b"rc": rc}))
         call, _, err = captured("crm_resource", *words, environ={"QUORATE_RUN": manager.directory})
-        assert cli.execute(call) == 0, err.getvalue()
+        assert pacemaker_commands.execute(call) == 0, err.getvalue()
         return [
             (each.resource, each.node, each.failures_only)
             for each in manager.asked

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from quorate.console.access import command as access
+from quorate.cli import console as access
 from quorate.host.manager.experience import FencingRecord
 from quorate.host.secrets import SecretStore
 from quorate.model.messages import courier
@@ -17,7 +17,7 @@ from quorate.model.state import fencings
 from quorate.model.state.console import Closed, Token, book_of
 from quorate.model.state.drills import DrillRecord, ServiceCheck
 from quorate.tools import peer_requests
-from quorate.tools.cli import cibsecret
+from quorate.tools.pacemaker_commands import cibsecret
 
 from .test_cibsecret import Nodes
 

@@ -14,15 +14,16 @@ from pathlib import Path
 
 import pytest
 
+from quorate.cli import status as status_command
 from quorate.model.messages import protocol
-from quorate.tools import cli, overview
-from quorate.tools.cli import crm_mon
-from quorate.tools.cli.crm_mon import _COLOUR_RULES
+from quorate.tools import overview, pacemaker_commands
 from quorate.tools.doctor.text import COLOURS as DOCTOR
 from quorate.tools.invocation import captured
 from quorate.tools.monitor import options
 from quorate.tools.monitor.options import ShownParts
 from quorate.tools.monitor.screen import fitting
+from quorate.tools.pacemaker_commands import crm_mon
+from quorate.tools.pacemaker_commands.crm_mon import _COLOUR_RULES
 from quorate.tools.terminal import ALARM, BOLD, GREEN, RED, YELLOW, paint
 from tests.waiting import PATIENCE_SECONDS, until
 
@@ -84,9 +85,11 @@ def test_status_links_and_doctor_have_colours_of_their_own() -> None:
         expected_votes=3,
         links=(protocol.LinkState(peer="n2", link="lan", kind="udp", address="192.0.2.2", up=False),),
     )
-    painted = dict(filter(None, (styled(line, overview.COLOURS) for line in overview.describe(reply).splitlines())))
+    painted = dict(
+        filter(None, (styled(line, status_command.COLOURS) for line in overview.describe(reply).splitlines()))
+    )
     assert painted == {"NO, 1 of 3 votes": ALARM, "none": ALARM, "0 of 1 up": RED}
-    assert styled(overview.describe_links(reply.links).splitlines()[1], overview.COLOURS) == ("DOWN", ALARM)
+    assert styled(overview.describe_links(reply.links).splitlines()[1], status_command.COLOURS) == ("DOWN", ALARM)
     assert styled("UNSAFE  no-fencing  [quorate.toml]", DOCTOR) == ("UNSAFE", ALARM)
     assert styled("    crm configure primitive f stonith:fence_x", DOCTOR) == (
         "crm configure primitive f stonith:fence_x",
@@ -112,7 +115,7 @@ def test_only_a_terminal_gets_colours(
     with FakeManager(str(tmp_path)):
         call, out, _ = captured(*command, environ={"QUORATE_RUN": str(tmp_path), **environ})
         call.out_is_tty = at_terminal
-        assert cli.execute(call) == 0
+        assert pacemaker_commands.execute(call) == 0
     assert ("\033" in out.getvalue()) is coloured
 
 
@@ -132,7 +135,7 @@ def test_what_programs_read_has_no_colours(words: tuple[str, ...], tmp_path: Pat
             "crm_mon", *words, environ={"QUORATE_RUN": str(tmp_path), "TERM": "xterm"}, cwd=str(tmp_path)
         )
         call.out_is_tty = True
-        assert cli.execute(call) == 0
+        assert pacemaker_commands.execute(call) == 0
     file = tmp_path / "f"
     assert "\033" not in out.getvalue() + (file.read_text() if file.exists() else "")
 
@@ -141,7 +144,7 @@ def test_crm_can_be_told_to_be_plain(tmp_path: Path) -> None:
     with FakeManager(str(tmp_path)):
         call, out, _ = captured("crm", "-D", "plain", "status", environ={"QUORATE_RUN": str(tmp_path), "TERM": "xterm"})
         call.out_is_tty = True
-        assert cli.execute(call) == 0 and "Node List" in out.getvalue() and "\033" not in out.getvalue()
+        assert pacemaker_commands.execute(call) == 0 and "Node List" in out.getvalue() and "\033" not in out.getvalue()
 
 
 def test_each_key_switches_its_part_and_back() -> None:
@@ -204,7 +207,7 @@ class Terminal:
 def crm_mon_at_terminal(directory: Path, *words: str) -> Iterator[tuple[Terminal, subprocess.Popen[bytes]]]:
     master, slave = os.openpty()
     process = subprocess.Popen(
-        ["setsid", "--ctty", sys.executable, "-m", "quorate.tools.cli", "crm_mon", *words],
+        ["setsid", "--ctty", sys.executable, "-m", "quorate.tools.pacemaker_commands", "crm_mon", *words],
         stdin=slave,
         stdout=slave,
         stderr=slave,

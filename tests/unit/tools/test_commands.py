@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
-from quorate.tools import cli
+from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import COMMANDS, captured
 
 CIB = """<cib crm_feature_set="3.20.1" validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0" have-quorum="1" dc-uuid="1">
@@ -42,7 +42,7 @@ class Shell:
             cwd=str(self.path.parent),
         )
         call.wall = lambda: 1_800_000_000.0
-        return cli.execute(call), out.getvalue(), err.getvalue()
+        return pacemaker_commands.execute(call), out.getvalue(), err.getvalue()
 
     def ok(self, name: str, *args: str, stdin: bytes = b"") -> str:
         code, out, err = self.run(name, *args, stdin=stdin)
@@ -379,7 +379,7 @@ def test_crm_shadow_exits_with_the_code_of_each_step(shell: Shell, tmp_path: Pat
         (["-c", "../evil"], 64),
     ):
         call, _, err = captured("crm_shadow", *args, environ=environ)
-        assert cli.execute(call) == code, err.getvalue()
+        assert pacemaker_commands.execute(call) == code, err.getvalue()
 
 
 OWN_MANNERS = (

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
-from quorate.tools import cli
+from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import captured
 
 CIB = """<cib crm_feature_set="3.20.1" validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0"><configuration>
@@ -22,7 +22,7 @@ CIB = """<cib crm_feature_set="3.20.1" validate-with="pacemaker-3.9" epoch="1" n
 
 def run(*words: str, cib: str = CIB % "") -> tuple[int, str, str]:
     call, out, err = captured(*words, environ={"CIB_file": "-", "TZ": "UTC"}, stdin=cib.encode())
-    return cli.execute(call), out.getvalue(), err.getvalue()
+    return pacemaker_commands.execute(call), out.getvalue(), err.getvalue()
 
 
 def document(*words: str, cib: str = CIB % "") -> tuple[int, etree._Element]:
@@ -97,7 +97,7 @@ def test_a_text_counts_before_standard_input(tmp_path: Path, words: tuple[str, .
     call, _, err = captured(
         "cibadmin", "-R", "-o", "constraints", *words, environ={"CIB_file": str(file)}, stdin=CONSTRAINTS.encode()
     )
-    assert (cli.execute(call), err.getvalue()) == (0, "")
+    assert (pacemaker_commands.execute(call), err.getvalue()) == (0, "")
     assert "rsc_location" not in file.read_text()
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.tools import cli
+from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import captured
 
 from .fake_manager import CIB
@@ -22,7 +22,7 @@ def saved(tmp_path: Path) -> Path:
 
 def run(path: Path, *words: str) -> tuple[int, str, str]:
     call, out, err = captured(words[0], *words[1:], environ={"CIB_file": str(path)})
-    return cli.execute(call), out.getvalue(), err.getvalue()
+    return pacemaker_commands.execute(call), out.getvalue(), err.getvalue()
 
 
 @pytest.mark.parametrize(

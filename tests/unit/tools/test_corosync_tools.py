@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from quorate.model.messages import protocol
-from quorate.tools import cli, group_facts
+from quorate.tools import group_facts, pacemaker_commands
 from quorate.tools.invocation import captured
 from tests.waiting import PATIENCE_SECONDS
 
@@ -52,7 +52,7 @@ class Node:
             name, *args, environ={"QUORATE_CONFIG": str(self.file), "QUORATE_RUN": str(self.place)}
         )
         call.wall = lambda: 0.0
-        return cli.execute(call), out.getvalue(), err.getvalue()
+        return pacemaker_commands.execute(call), out.getvalue(), err.getvalue()
 
 
 @pytest.fixture
@@ -198,7 +198,7 @@ def test_a_real_command_that_watches_takes_the_callers_place(node: Node) -> None
         ("corosync-cmapctl", ["-t", "totem."]),
         ("corosync-cmapctl", ["-bT", "x"]),
     ):
-        assert cli.is_local(name, args, False)
-    assert not cli.is_local("corosync-quorumtool", ["-s"], False) and not cli.is_local(
+        assert pacemaker_commands.is_local(name, args, False)
+    assert not pacemaker_commands.is_local("corosync-quorumtool", ["-s"], False) and not pacemaker_commands.is_local(
         "corosync-cmapctl", ["-m", "stats"], False
     )

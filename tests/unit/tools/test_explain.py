@@ -8,10 +8,10 @@ import pytest
 from click.testing import CliRunner
 from lxml import etree
 
+from quorate.cli import dot, explain_resource
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.outcome import primitives
 from quorate.model.messages import protocol
-from quorate.tools import picture
 from quorate.tools.explain import causes, command, text, trials
 from quorate.tools.failure import CommandFailed
 from tests import build
@@ -388,19 +388,19 @@ def test_explain_and_dot_work_on_a_file(tmp_path) -> None:  # type: ignore[no-un
     file.write_bytes(
         etree.tostring(scenario(primitive("a") + primitive("b"), '<rsc_order id="o" first="a" then="b"/>'))
     )
-    told = CliRunner().invoke(command.explain, ["b", "-x", str(file)])
+    told = CliRunner().invoke(explain_resource.explain, ["b", "-x", str(file)])
     assert told.exit_code == 0 and told.output.startswith("b: is Stopped, will be Started on n2")
-    assert CliRunner().invoke(command.explain, ["b", "-x", str(tmp_path / "none")]).exit_code == 66
-    drawn = CliRunner().invoke(picture.dot, ["--svg", "-x", str(file)])
+    assert CliRunner().invoke(explain_resource.explain, ["b", "-x", str(tmp_path / "none")]).exit_code == 66
+    drawn = CliRunner().invoke(dot.dot, ["--svg", "-x", str(file)])
     tree = etree.fromstring(drawn.output.encode())
     titles = [title.text for title in tree.iter("{http://www.w3.org/2000/svg}title")]
     assert "a_start_0 n1" in titles and "b_start_0 n2" in titles
-    assert CliRunner().invoke(picture.dot, ["-x", str(file)]).output.startswith(' digraph "g" {')
+    assert CliRunner().invoke(dot.dot, ["-x", str(file)]).output.startswith(' digraph "g" {')
 
 
 def test_an_arrow_that_another_path_implies_is_left_out() -> None:
     graph = schedule(scenario(primitive("a") + primitive("b"), '<rsc_order id="o" first="a" then="b"/>'), NOW).graph
-    arrows = picture.waits(graph)
+    arrows = dot.waits(graph)
     keys = {action.id: action.key for synapse in graph.synapses for action in synapse.actions}
     start = next(number for number, key in keys.items() if key == "b_start_0")
     assert "a_start_0" in [keys[first] for first in arrows[start]]

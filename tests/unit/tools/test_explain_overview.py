@@ -9,9 +9,10 @@ import pytest
 from click.testing import CliRunner
 from lxml import etree
 
+from quorate.cli import explain_resource
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.outcome import primitives
-from quorate.tools.explain import causes, command
+from quorate.tools.explain import causes
 from quorate.tools.explain.overview import overview
 from tests.build import meta, primitive
 from tests.unit.doctor.states import NOW, cluster, up
@@ -116,7 +117,7 @@ def test_the_overview_of_a_file_says_where_each_resource_runs_and_why_not(tmp_pa
     )
     file = tmp_path / "cib.xml"
     file.write_bytes(etree.tostring(root))
-    told = CliRunner().invoke(command.explain, ["-x", str(file)])
+    told = CliRunner().invoke(explain_resource.explain, ["-x", str(file)])
     assert told.output.splitlines() == [
         "c  has failed: c_start_0 failed on n2: rc=1 it says why",
         "b  is blocked on n1: b_stop_0 failed on n1: rc=1 it says why",
@@ -124,7 +125,7 @@ def test_the_overview_of_a_file_says_where_each_resource_runs_and_why_not(tmp_pa
         "d  is stopped on purpose",
         "`quorate explain NAME` says more of one, and what would change it.",
     ]
-    values = json.loads(CliRunner().invoke(command.explain, ["--json", "-x", str(file)]).output)
+    values = json.loads(CliRunner().invoke(explain_resource.explain, ["--json", "-x", str(file)]).output)
     assert values["points"] == [] and [each["resource"] for each in values["resources"]] == ["c", "b", "a", "d"]
     assert values["resources"][2] == {
         "resource": "a",
@@ -134,4 +135,4 @@ def test_the_overview_of_a_file_says_where_each_resource_runs_and_why_not(tmp_pa
         "cause": "",
         "failed_on": ["n2"],
     }
-    assert CliRunner().invoke(command.explain, ["-N", "n1", "-x", str(file)]).exit_code == 2
+    assert CliRunner().invoke(explain_resource.explain, ["-N", "n1", "-x", str(file)]).exit_code == 2

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
+from quorate.cli.status import status as status_command
 from quorate.model.cib import Cib
 from quorate.model.zones import UTC, LocalTime
-from quorate.tools import overview
 from quorate.tools.monitor.headlines import headlines
 from quorate.tools.monitor.status import build
 from quorate.tools.monitor.text import simple
@@ -85,7 +85,7 @@ def test_both_commands_begin_with_it(tmp_path: Path) -> None:
         manager.banners = ("FENCING IS SWITCHED OFF",)
         first = "!! web is down (`quorate explain web`)\n!! FENCING IS SWITCHED OFF\n"
         assert run(tmp_path, "-1").startswith(first)
-        assert CliRunner(env={"QUORATE_RUN": str(tmp_path)}).invoke(overview.status).output.startswith(first)
+        assert CliRunner(env={"QUORATE_RUN": str(tmp_path)}).invoke(status_command).output.startswith(first)
         assert run(tmp_path, "--simple-status") == "CLUSTER WARN: web is down (`quorate explain web`)\n"
 
 

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from quorate.tools import cli
-from quorate.tools.explain.command import explain
+from quorate.cli.explain_resource import explain
+from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import captured
 
 from .fake_manager import FakeManager
@@ -38,14 +38,14 @@ def place(manager: FakeManager) -> Path:
 )
 def test_crm_resource_does_not_answer(place: Path, args: tuple[str, ...]) -> None:
     call, out, err = captured("crm_resource", *args, environ={"QUORATE_RUN": str(place), "TZ": "UTC"})
-    assert cli.execute(call) == 4 and out.getvalue() == "" and TOLD in err.getvalue()
+    assert pacemaker_commands.execute(call) == 4 and out.getvalue() == "" and TOLD in err.getvalue()
 
 
 def test_parameters_can_be_read_all_the_same(place: Path) -> None:
     call, out, err = captured(
         "crm_resource", "-r", "web", "--query-xml", environ={"QUORATE_RUN": str(place), "TZ": "UTC"}
     )
-    assert cli.execute(call) == 0 and 'id="web"' in out.getvalue(), err.getvalue()
+    assert pacemaker_commands.execute(call) == 0 and 'id="web"' in out.getvalue(), err.getvalue()
 
 
 def test_crm_mon_begins_with_it(place: Path) -> None:
@@ -63,5 +63,5 @@ def test_a_node_that_has_not_joined_yet_hides_nothing(manager: FakeManager, plac
     """A script asks right after the start, as root."""
     manager.is_joined = False
     call, out, err = captured("crm_resource", "--list", environ={"QUORATE_RUN": str(place), "TZ": "UTC"})
-    assert cli.execute(call) == 0 and "web" in out.getvalue() and TOLD not in err.getvalue()
+    assert pacemaker_commands.execute(call) == 0 and "web" in out.getvalue() and TOLD not in err.getvalue()
     assert TOLD not in CliRunner(env={"QUORATE_RUN": str(place)}).invoke(explain, ["web"]).output

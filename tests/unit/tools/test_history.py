@@ -10,6 +10,7 @@ import msgspec
 import pytest
 from click.testing import CliRunner, Result
 
+from quorate.cli.history import history
 from quorate.core.quorum import agreement
 from quorate.core.replication.stored import carry_out
 from quorate.host.manager.writer import History
@@ -22,11 +23,10 @@ from quorate.model.settings import Quorum
 from quorate.model.settings.agreed import Agreed
 from quorate.model.state import history as lineages
 from quorate.model.state.history import FORKS, LossNote, note_text
-from quorate.tools import cli
+from quorate.tools import pacemaker_commands
 from quorate.tools.failure import CommandFailed
 from quorate.tools.history import restore
 from quorate.tools.history.book import AWAY, FIRST, UNREAD, ConfigurationHistory, _authored
-from quorate.tools.history.command import history
 from quorate.tools.history.difference import difference
 from quorate.tools.history.text import head
 from quorate.tools.report import material
@@ -154,7 +154,7 @@ def test_a_report_has_the_changes_of_its_time(node: Node) -> None:
     for name in ("a", "b", "c"):
         node.change(dummy(name, community="hush"))
     asked = courier.Collect(since=NOON + 7200, until=NOON + 8000, parts=("changes",))
-    text = material.collect(os.environ["QUORATE_CONFIG"], asked, cli.execute)["changes.txt"].decode()
+    text = material.collect(os.environ["QUORATE_CONFIG"], asked, pacemaker_commands.execute)["changes.txt"].decode()
     assert "+ primitive b" in text and "primitive a" not in text and "primitive c" not in text and "hush" not in text
 
 

@@ -8,7 +8,7 @@ import pytest
 from lxml import etree
 
 from quorate.core.scheduler import unpack
-from quorate.tools import cli
+from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import captured
 from tests.build import primitive
 
@@ -50,7 +50,7 @@ def cib(tmp_path: Path) -> Path:
 
 def run(cib: Path, name: str, *args: str) -> tuple[int, str, str]:
     call, out, err = captured(name, *args, environ={"CIB_file": str(cib)})
-    return cli.execute(call), out.getvalue(), err.getvalue()
+    return pacemaker_commands.execute(call), out.getvalue(), err.getvalue()
 
 
 def values(cib: Path, attribute: str) -> dict[str, str | None]:

@@ -7,8 +7,8 @@ import io
 import pytest
 from lxml import etree
 
-from quorate.tools.cli import execute, is_local
 from quorate.tools.invocation import Invocation
+from quorate.tools.pacemaker_commands import execute, is_local
 
 
 def run(*args: str) -> tuple[int, str, str]:

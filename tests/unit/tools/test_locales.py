@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.tools import cli
+from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import captured
 from tests.unit.shell.shells import CIB
 
@@ -18,7 +18,10 @@ def test_what_is_saved_is_utf8_in_every_locale(words: tuple[str, ...], tmp_path:
     (tmp_path / "cib.xml").write_text(CIB.replace('id="a"', 'id="a" description="für 主库"'), encoding="utf-8")
     environment = {"CIB_file": str(tmp_path / "cib.xml"), "PYTHONIOENCODING": "latin-1", "PATH": "/usr/bin:/bin"}
     done = subprocess.run(
-        [sys.executable, "-Pm", "quorate.tools.cli", *words], env=environment, capture_output=True, check=False
+        [sys.executable, "-Pm", "quorate.tools.pacemaker_commands", *words],
+        env=environment,
+        capture_output=True,
+        check=False,
     )
     assert (done.returncode, done.stderr) == (0, b"")
     assert "für 主库" in done.stdout.decode("utf-8")
@@ -29,12 +32,12 @@ def test_a_refused_command_names_what_nobody_can_see(tmp_path: Path):
     call, _, err = captured(
         "crm_resource", "--resource\u00a0a", "--locate", environ={"CIB_file": str(tmp_path / "cib.xml")}
     )
-    assert cli.execute(call) != 0
+    assert pacemaker_commands.execute(call) != 0
     assert "nobody can see no-break space (U+00A0) in the arguments" in err.getvalue()
     call, _, err = captured(
         "crm_resource", "--resource", "ü", "--locate", environ={"CIB_file": str(tmp_path / "cib.xml")}
     )
-    assert cli.execute(call) != 0 and "nobody can see" not in err.getvalue()
+    assert pacemaker_commands.execute(call) != 0 and "nobody can see" not in err.getvalue()
 
 
 def test_xml_with_invisible_characters_is_named(tmp_path: Path):
@@ -43,16 +46,16 @@ def test_xml_with_invisible_characters_is_named(tmp_path: Path):
         CIB.replace("</configuration>", f"<rsc_defaults>{pair}</rsc_defaults></configuration>")
     )
     call, _, err = captured("crm_verify", "-V", "--xml-file", "cib.xml", cwd=str(tmp_path))
-    cli.execute(call)
+    pacemaker_commands.execute(call)
     assert "r1: nobody can see zero width space (U+200B) in the value of is-managed" in err.getvalue()
     call, _, err = captured(
         "cibadmin", "-M", "-X", "<nvpair\u00a0id='r1'/>", environ={"CIB_file": str(tmp_path / "cib.xml")}
     )
-    assert cli.execute(call) == 78 and "nobody can see no-break space (U+00A0) in it" in err.getvalue()
+    assert pacemaker_commands.execute(call) == 78 and "nobody can see no-break space (U+00A0) in it" in err.getvalue()
 
 
 def test_quorate_writes_utf8_and_names_what_nobody_can_see():
-    program = "import click; from quorate.host.console import carry_out; carry_out(click.command()(lambda: click.echo('für 主库')))"
+    program = "import click; from quorate.cli.wrapper import carry_out; carry_out(click.command()(lambda: click.echo('für 主库')))"
     environment = {"PYTHONIOENCODING": "latin-1", "PATH": "/usr/bin:/bin"}
     done = subprocess.run([sys.executable, "-Pc", program], env=environment, capture_output=True, check=False)
     assert (done.returncode, done.stdout.decode(), done.stderr) == (0, "für 主库\n", b"")

@@ -12,12 +12,12 @@ from lxml import etree
 
 from quorate.model.cib import parse_fragment
 from quorate.model.messages import protocol
-from quorate.tools import cli
-from quorate.tools.cli import crm_mon
+from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import captured
 from quorate.tools.monitor import html, output_schema, text, words, xml
 from quorate.tools.monitor.options import ShownParts, choose
 from quorate.tools.monitor.status import build, name_key
+from quorate.tools.pacemaker_commands import crm_mon
 from tests.build import QUORATE, VALIDATED, cib_xml, nvpairs, primitive
 
 from .fake_manager import FakeManager
@@ -120,7 +120,7 @@ def test_maintenance_stands_in_the_document_where_the_installed_schema_knows_it(
         )
     )
     call, out, _ = captured("crm_mon", "-1r", "--output-as=xml", environ={"CIB_file": str(tmp_path / "cib.xml")})
-    assert cli.execute(call) == 0
+    assert pacemaker_commands.execute(call) == 0
     found = list(etree.fromstring(out.getvalue().encode()).find("resources").iter("resource", "group"))
     assert [each.get("maintenance") for each in found] == [told] * 3
 
@@ -139,7 +139,7 @@ def test_what_later_schemas_demand_is_there_and_earlier_ones_are_spared(
         monkeypatch.setattr(output_schema, "PLACE", str(tmp_path))
     (tmp_path / "cib.xml").write_bytes(two_nodes(primitive("a"), states=state(1, lrm("1", ("a", history("a"))))))
     call, out, _ = captured("crm_mon", "-1ro", "--output-as=xml", environ={"CIB_file": str(tmp_path / "cib.xml")})
-    assert cli.execute(call) == 0
+    assert pacemaker_commands.execute(call) == 0
     root = etree.fromstring(out.getvalue().encode())
     for element in (root.find("resources/resource"), root.find("node_history//resource_history")):
         assert element.get("removed") == ("false" if has_removed else None)
@@ -317,7 +317,7 @@ def fence(number: int, state: str, target: str = "node2") -> protocol.FenceRecor
 
 def run(directory: Path, *args: str) -> str:
     call, out, err = captured("crm_mon", *args, environ={"QUORATE_RUN": str(directory), "TZ": "UTC"})
-    assert cli.execute(call) == 0, err.getvalue()
+    assert pacemaker_commands.execute(call) == 0, err.getvalue()
     return out.getvalue()
 
 
@@ -419,14 +419,14 @@ def test_a_fencing_for_a_failed_resource_names_it_for_a_day(tmp_path: Path) -> N
 def test_without_a_cluster_every_form_says_so(tmp_path: Path) -> None:
     for args, where in ((["-1"], "err"), (["--output-as=xml"], "out"), (["-s"], "out")):
         call, out, err = captured("crm_mon", *args, environ={"QUORATE_RUN": str(tmp_path)})
-        assert cli.execute(call) == 102
+        assert pacemaker_commands.execute(call) == 102
         assert "not running" in (out if where == "out" else err).getvalue()
 
 
 def offline(path: Path, data: bytes, *args: str) -> str:
     path.write_bytes(data)
     call, out, _ = captured("crm_mon", *args, environ={"CIB_file": str(path), "TZ": "UTC"})
-    assert cli.execute(call) == 0
+    assert pacemaker_commands.execute(call) == 0
     return out.getvalue()
 
 
@@ -474,7 +474,7 @@ def test_a_page_for_a_web_server_is_made_once(
     with FakeManager(str(tmp_path)):
         call, out, _ = captured("crm_mon", *words, environ={"QUORATE_RUN": str(tmp_path)})
         call.interactive = True
-        assert cli.execute(call) == 0 and out.getvalue().startswith("Content-Type: text/html")
+        assert pacemaker_commands.execute(call) == 0 and out.getvalue().startswith("Content-Type: text/html")
 
 
 def test_a_file_is_shown_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -482,4 +482,4 @@ def test_a_file_is_shown_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -
     (tmp_path / "cib.xml").write_bytes(two_nodes(primitive("a")))
     call, out, _ = captured("crm_mon", environ={"CIB_file": str(tmp_path / "cib.xml")})
     call.interactive = True
-    assert cli.execute(call) == 0 and "Node List" in out.getvalue()
+    assert pacemaker_commands.execute(call) == 0 and "Node List" in out.getvalue()

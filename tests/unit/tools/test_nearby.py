@@ -6,8 +6,8 @@ import pytest
 from lxml import etree
 
 from quorate.core.scheduler import unpack
-from quorate.tools.cli import resource_request
 from quorate.tools.commands import resources
+from quorate.tools.pacemaker_commands import resource_request
 from tests.build import primitive
 
 NOW = 1_700_000_000

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from lxml import etree
 
-from quorate.tools import cli
+from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import captured
 
 LISTS = (
@@ -17,7 +17,7 @@ LISTS = (
 
 def listed(command: str, *args: str) -> str:
     call, out, err = captured(command, *args)
-    assert cli.execute(call) == 0, err.getvalue()
+    assert pacemaker_commands.execute(call) == 0, err.getvalue()
     return out.getvalue()
 
 
@@ -66,7 +66,7 @@ def test_advanced_options_are_told_when_asked_for() -> None:
 @pytest.mark.parametrize(("command", "allowed"), [("crm_attribute", "cluster"), ("crm_resource", "primitive, fencing")])
 def test_another_list_is_refused(command: str, allowed: str) -> None:
     call, out, err = captured(command, "--list-options=nodes")
-    assert cli.execute(call) == 64
+    assert pacemaker_commands.execute(call) == 64
     assert f"Allowed values: {allowed}" in err.getvalue()
     assert not out.getvalue()
 

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from quorate.model.cib import Cib, options_at
-from quorate.tools.cli import execute
-from quorate.tools.cli.crm_verify import findings
 from quorate.tools.invocation import captured
+from quorate.tools.pacemaker_commands import execute
+from quorate.tools.pacemaker_commands.crm_verify import findings
 
 from .fake_manager import FakeManager
 from .test_bad_input import A, a_with, option, two_nodes, verify

@@ -7,6 +7,8 @@ from pathlib import Path
 
 from click.testing import CliRunner
 
+from quorate.cli.links import links as links_command
+from quorate.cli.status import status as status_command
 from quorate.model.messages import protocol
 from quorate.tools import overview
 
@@ -23,15 +25,15 @@ def test_status_and_links_show_what_the_manager_says(tmp_path: Path) -> None:
         manager.banners = ("FENCING IS SWITCHED OFF",)
         manager.links = LINKS
         runner = CliRunner(env={"QUORATE_RUN": str(tmp_path)})
-        shown = runner.invoke(overview.status)
+        shown = runner.invoke(status_command)
         assert shown.output.startswith("!! FENCING IS SWITCHED OFF\n")
         assert "Quorum:   yes, 2 of 2 votes" in shown.output
         assert "Links:    1 of 2 up; see `quorate links`" in shown.output
         assert shown.exit_code == 1
-        table = runner.invoke(overview.links)
+        table = runner.invoke(links_command)
         assert table.output.splitlines()[2] == "node2  cable  serial  /dev/ttyS0  DOWN"
         assert table.exit_code == 1
-        facts = json.loads(runner.invoke(overview.status, ["--json"]).output)
+        facts = json.loads(runner.invoke(status_command, ["--json"]).output)
         assert facts["cluster"] == "test" and len(facts["nodes"]) == 2
 
 
@@ -44,5 +46,5 @@ def test_the_status_names_services_that_are_only_polled() -> None:
 
 
 def test_without_a_cluster_status_exits_with_102(tmp_path: Path) -> None:
-    result = CliRunner(env={"QUORATE_RUN": str(tmp_path)}).invoke(overview.status)
+    result = CliRunner(env={"QUORATE_RUN": str(tmp_path)}).invoke(status_command)
     assert result.exit_code == 102

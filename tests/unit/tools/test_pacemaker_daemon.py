@@ -6,7 +6,7 @@ import pytest
 from lxml import etree
 
 from quorate.model.options import CLUSTER_OPTIONS, FENCING_OPTIONS
-from quorate.tools import cli
+from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import DAEMONS, captured
 
 TYPES = {"boolean", "string", "integer", "percentage", "time", "select"}  # of the schema with which pcs checks it
@@ -14,7 +14,7 @@ TYPES = {"boolean", "string", "integer", "percentage", "time", "select"}  # of t
 
 def parameters(daemon: str) -> dict[str, etree._Element]:
     call, out, err = captured(f"/usr/lib/pacemaker/{daemon}", "metadata")
-    assert cli.execute(call) == 0, err.getvalue()
+    assert pacemaker_commands.execute(call) == 0, err.getvalue()
     agent = etree.fromstring(out.getvalue())
     assert agent.get("name") == daemon and agent.findtext("version") == "1.1"
     return {str(each.get("name")): each for each in agent.iterfind("parameters/parameter")}
@@ -41,11 +41,11 @@ def test_each_option_is_told_by_one_daemon() -> None:
 
 def test_the_version_stands_where_crmsh_looks_for_it() -> None:
     call, out, _ = captured("pacemaker-controld", "version")
-    assert cli.execute(call) == 0
+    assert pacemaker_commands.execute(call) == 0
     assert out.getvalue().split()[2][0].isdigit()
 
 
 def test_who_would_start_a_daemon_is_told_what_to_start() -> None:
     call, out, err = captured("pacemaker-controld")
-    assert cli.execute(call) == 64
+    assert pacemaker_commands.execute(call) == 64
     assert "systemctl start quorate" in err.getvalue() and not out.getvalue()

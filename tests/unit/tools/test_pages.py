@@ -8,13 +8,13 @@ from pathlib import Path
 
 import pytest
 
-from quorate.command import SUBCOMMANDS
+from quorate.cli import man_pages
+from quorate.cli.main import SUBCOMMANDS
 from quorate.tools.invocation import COMMANDS
-from quorate.tools.reference import pages
 from quorate.tools.shell import levels
 
 SHARE = Path(__file__).parents[3] / "share"
-FILES = pages.files()
+FILES = man_pages.files()
 
 
 def test_every_command_has_a_page_and_completions() -> None:
@@ -38,7 +38,7 @@ def test_what_is_installed_is_what_the_tables_make() -> None:
 
 
 def test_every_option_of_a_table_is_in_all_of_them() -> None:
-    for page in pages.pages():
+    for page in man_pages.pages():
         assert page.options, page.name
         for option in page.options:
             spelled = [f"--{name}" if len(name) > 1 else f"-{name}" for name in option.names[:2] if name[0].isalnum()]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from quorate.tools import cli
+from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import captured
 
 CIB = """<cib crm_feature_set="3.20.1" validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0">
@@ -28,7 +28,7 @@ def test_a_file_is_changed_in_place_so_that_an_open_descriptor_sees_it(tmp_path:
                 environ={"CIB_file": str(path), "TZ": "UTC"},
                 cwd=str(tmp_path),
             )
-            assert cli.execute(call) == 0, (out.getvalue(), err.getvalue())
+            assert pacemaker_commands.execute(call) == 0, (out.getvalue(), err.getvalue())
             reader.seek(0)
             text = reader.read()
             assert f'value="{word}"' in text
@@ -42,5 +42,5 @@ def test_a_configuration_alone_does_not_make_nodes_unclean(tmp_path: Path) -> No
         call, out, err = captured(
             "crm_verify", "--verbose", "-p", environ={"TZ": "UTC"}, stdin=(CIB % status).encode(), cwd=str(tmp_path)
         )
-        assert cli.execute(call) == code, (out.getvalue(), err.getvalue())
+        assert pacemaker_commands.execute(call) == code, (out.getvalue(), err.getvalue())
         assert said in err.getvalue()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.host.alerts.command import takeover
+from quorate.cli.alert import takeover
 from quorate.tools.failure import CommandFailed
 from quorate.tools.shell.language.lexer import LanguageError
 

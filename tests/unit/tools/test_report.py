@@ -18,10 +18,10 @@ from quorate.model.messages import courier
 from quorate.model.options import CLUSTER, FENCING, RESOURCE
 from quorate.model.secrets import names_a_secret
 from quorate.model.words.english.reports import SENTENCES
-from quorate.tools import cli
-from quorate.tools.cli import crm_report
+from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import captured
 from quorate.tools.masks import MaskError, Masks
+from quorate.tools.pacemaker_commands import crm_report
 from quorate.tools.report import material
 from tests.build import history, live_cib, primitive
 from tests.unit.scheduler.test_schedule import actions
@@ -156,7 +156,7 @@ def node(place: Path) -> str:
 
 def test_what_a_node_collects(tmp_path: Path) -> None:
     asked = courier.Collect(since=NOON - 5400, until=NOON - 1800)
-    found = material.collect(node(tmp_path), asked, cli.execute)
+    found = material.collect(node(tmp_path), asked, pacemaker_commands.execute)
     assert found["log.txt"].decode().splitlines() == [
         "2026-11-21T11:00:00.500Z n1 manager error agent-failed: passwd=****** rejected, login=me",
         "  a line that belongs to it",
@@ -173,14 +173,14 @@ def test_an_input_that_cannot_be_unpacked_is_named(tmp_path: Path) -> None:
     path.write_bytes(b"BZh9 no more")
     os.utime(path, (NOON - 3600, NOON - 3600))
     found = material.collect(
-        config, courier.Collect(since=NOON - 5400, until=NOON - 1800, parts=("pengine",)), cli.execute
+        config, courier.Collect(since=NOON - 5400, until=NOON - 1800, parts=("pengine",)), pacemaker_commands.execute
     )
     assert list(found) == ["pengine/pe-input-1.bz2.DAMAGED"]
 
 
 def test_only_what_is_asked_for_is_collected(tmp_path: Path) -> None:
     asked = courier.Collect(since=0, until=NOON, parts=("log.txt",), logs=("/nonexistent",))
-    assert list(material.collect(node(tmp_path), asked, cli.execute)) == ["log.txt"]
+    assert list(material.collect(node(tmp_path), asked, pacemaker_commands.execute)) == ["log.txt"]
 
 
 def test_the_logs_of_all_nodes_are_merged_by_time() -> None:
@@ -226,7 +226,7 @@ def report(place: Path, *words: str) -> tuple[int, str, str]:
     environ = {"QUORATE_CONFIG": str(place / "quorate.toml"), "QUORATE_RUN": str(place / "run")}
     call, out, err = captured("crm_report", *words, environ=environ, cwd=str(place))
     call.wall = lambda: float(NOON)
-    return cli.execute(call), out.getvalue(), err.getvalue()
+    return pacemaker_commands.execute(call), out.getvalue(), err.getvalue()
 
 
 def test_without_a_cluster_it_is_what_this_node_has(tmp_path: Path) -> None:

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
-from quorate.tools import cli
+from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import captured
 
 CIB = """<cib crm_feature_set="3.20.1" validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0"><configuration>
@@ -33,7 +33,7 @@ def path(tmp_path: Path) -> Path:
 
 def run(path: Path, *args: str) -> tuple[int, str, str]:
     call, out, err = captured("crm_resource", *args, environ={"CIB_file": str(path), "TZ": "UTC"}, cwd=str(path.parent))
-    return cli.execute(call), out.getvalue(), err.getvalue()
+    return pacemaker_commands.execute(call), out.getvalue(), err.getvalue()
 
 
 def test_attributes_of_the_element_itself(path: Path) -> None:

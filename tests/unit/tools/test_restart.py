@@ -124,7 +124,7 @@ def test_what_does_not_stop_is_told_and_is_no_success(tmp_path: Path, idle: bool
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP, signal.SIGINT])
 def test_whoever_ends_it_finds_the_resource_as_it_was(tmp_path: Path, number: signal.Signals) -> None:
     with Busy(str(tmp_path), stuck=True) as manager:
-        words = [sys.executable, "-m", "quorate.tools.cli", "crm_resource", "--restart", "-r", "web"]
+        words = [sys.executable, "-m", "quorate.tools.pacemaker_commands", "crm_resource", "--restart", "-r", "web"]
         heeds = partial(
             signal.signal, number, signal.SIG_DFL
         )  # whoever runs the tests in the background may have it ignored

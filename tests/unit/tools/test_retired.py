@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 from lxml import etree
 
-from quorate.tools.cli import execute
 from quorate.tools.commands.retired import retired
 from quorate.tools.invocation import captured
+from quorate.tools.pacemaker_commands import execute
 from tests import build
 from tests.build import meta, op, operations, primitive
 

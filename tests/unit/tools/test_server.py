@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from quorate.model.messages import protocol
-from quorate.tools import cli
+from quorate.tools import pacemaker_commands
 from quorate.tools import server as module
 from quorate.tools.invocation import COMMANDS, Invocation
 from quorate.tools.server import CallerGone, ClientCall, Server, parse_call
@@ -220,7 +220,7 @@ def test_after_an_upgrade_callers_run_the_new_version(
     assert run(server, "-n").stdout == b"crm_node -n\n"
     (tmp_path / "new").touch()
     (tmp_path / "new").rename(file)
-    assert run(server, "-n").stdout == b"new version: -EPm quorate.tools.cli crm_node -n\n"
+    assert run(server, "-n").stdout == b"new version: -EPm quorate.tools.pacemaker_commands crm_node -n\n"
 
 
 def test_standard_input_is_fetched_when_wanted(server: Server) -> None:
@@ -348,12 +348,12 @@ def test_every_command_has_its_link() -> None:
     ],
 )
 def test_what_owns_the_screen_runs_at_the_caller(name: str, args: list[str], local: bool) -> None:
-    assert cli.is_local(name, args, True) is local
+    assert pacemaker_commands.is_local(name, args, True) is local
 
 
 def test_the_real_commands_through_the_server(tmp_path: Path) -> None:
     with FakeManager(str(tmp_path)):
-        instance = Server(str(tmp_path), cli.execute, lambda call: False, allowed=lambda uid: True)
+        instance = Server(str(tmp_path), pacemaker_commands.execute, lambda call: False, allowed=lambda uid: True)
         instance.listen()
         threading.Thread(target=instance.serve, daemon=True).start()
         assert run(instance, "-n").stdout == b"node1\n"
@@ -385,7 +385,7 @@ def test_the_real_commands_through_the_server(tmp_path: Path) -> None:
 
 def test_words_that_are_not_utf_8(tmp_path: Path) -> None:
     with FakeManager(str(tmp_path)) as manager:
-        instance = Server(str(tmp_path), cli.execute, lambda call: False, allowed=lambda uid: True)
+        instance = Server(str(tmp_path), pacemaker_commands.execute, lambda call: False, allowed=lambda uid: True)
         instance.listen()
         threading.Thread(target=instance.serve, daemon=True).start()
         name = os.fsdecode(b"a b\xff.xml")

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
-from quorate.tools import backends, cli
+from quorate.tools import backends, pacemaker_commands
 from quorate.tools.invocation import captured
 
 CIB = """<cib crm_feature_set="3.20.1" validate-with="pacemaker-3.9" epoch="3" num_updates="0" admin_epoch="0"><configuration>
@@ -25,7 +25,7 @@ class Sandbox:
 
     def run(self, name: str, *args: str, **environ: str) -> tuple[int, str, str]:
         call, out, err = captured(name, *args, environ=self.environ | environ)
-        return cli.execute(call), out.getvalue(), err.getvalue()
+        return pacemaker_commands.execute(call), out.getvalue(), err.getvalue()
 
 
 @pytest.fixture

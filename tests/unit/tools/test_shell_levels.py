@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.tools import cli
+from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import captured
 
 STATUS = """<status><node_state id="1" uname="node1" in_ccm="true" crmd="online" join="member" expected="member"><lrm id="1">
@@ -57,7 +57,7 @@ class Place:
             "PATH": os.environ["PATH"],
         }
         call, out, err = captured("crm", *words, environ=environ, stdin=stdin, cwd=str(self.path))
-        return cli.execute(call), out.getvalue(), err.getvalue()
+        return pacemaker_commands.execute(call), out.getvalue(), err.getvalue()
 
 
 @pytest.fixture

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from quorate.model.messages import protocol
-from quorate.tools import cli
+from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import captured
 from quorate.tools.shell.configuration import StagedCib
 from tests.unit.shell.shells import install_agents
@@ -36,7 +36,7 @@ def crm(manager: FakeManager, *words: str, stdin: bytes = b"", at_terminal: bool
     environ = {"QUORATE_RUN": manager.directory, "OCF_ROOT": str(agents)}
     call, out, err = captured("crm", *words, environ=environ, stdin=stdin)
     call.interactive = call.stdin_is_tty = at_terminal
-    return cli.execute(call), out.getvalue(), err.getvalue()
+    return pacemaker_commands.execute(call), out.getvalue(), err.getvalue()
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from quorate.model.messages import protocol
-from quorate.tools import cli
+from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import captured
 from quorate.tools.shell.levels import cluster
 
@@ -41,7 +41,7 @@ def typed(monkeypatch: pytest.MonkeyPatch) -> list[list[str]]:
 
 def crm(manager: FakeManager, line: str, *, command: str = "crm") -> tuple[int, str, str]:
     call, out, err = captured(command, *line.split(), environ={"QUORATE_RUN": manager.directory})
-    return cli.execute(call), out.getvalue(), err.getvalue()
+    return pacemaker_commands.execute(call), out.getvalue(), err.getvalue()
 
 
 def test_a_script_must_mean_it_when_the_node_is_up(manager: FakeManager, typed: list[list[str]]) -> None:

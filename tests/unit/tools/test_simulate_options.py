@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
-from quorate.tools.cli import execute
 from quorate.tools.invocation import captured
+from quorate.tools.pacemaker_commands import execute
 
 STATE = 'in_ccm="true" crmd="online" join="member" expected="member"'
 CIB = f"""<cib have-quorum="1" dc-uuid="1" validate-with="pacemaker-3.9" execution-date="1700000000"><configuration><crm_config>

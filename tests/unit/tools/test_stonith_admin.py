@@ -11,7 +11,7 @@ import pytest
 
 from quorate.model.cib import Cib
 from quorate.model.messages import protocol
-from quorate.tools import cli
+from quorate.tools import pacemaker_commands
 from quorate.tools.commands import agents
 from quorate.tools.invocation import captured
 
@@ -45,7 +45,7 @@ def manager(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[FakeMan
 
 def run(manager: FakeManager, *words: str, **environ: str) -> tuple[int, str, str]:
     call, out, err = captured("stonith_admin", *words, environ={"QUORATE_RUN": manager.directory, **environ})
-    return cli.execute(call), out.getvalue(), err.getvalue()
+    return pacemaker_commands.execute(call), out.getvalue(), err.getvalue()
 
 
 def with_device(manager: FakeManager, ip: str) -> None:
@@ -206,5 +206,5 @@ def test_the_time_line_says_why_a_node_was_fenced(manager: FakeManager) -> None:
     cause = "db could not be stopped there (exit code 1)"
     manager.fences = (msgspec.structs.replace(record(0, "success"), cause=cause),)
     call, out, err = captured("crm", "history", "timeline", environ={"QUORATE_RUN": manager.directory})
-    assert cli.execute(call) == 0, err.getvalue()
+    assert pacemaker_commands.execute(call) == 0, err.getvalue()
     assert f": success; cause: {cause}\n" in out.getvalue()

@@ -10,10 +10,10 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from quorate.host.commands.stop import stop
+from quorate.cli.stop import stop
 from quorate.model.messages import protocol
 from quorate.model.store.won import Won
-from quorate.tools import cli
+from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import captured
 from tests.unit.arbiters.answering import Service
 from tests.unit.doctor.clusters import SETTINGS
@@ -62,7 +62,7 @@ def run(manager: Manager, *words: str, answer: str | None = None) -> tuple[int, 
     environ = {"QUORATE_RUN": manager.directory, "QUORATE_CONFIG": f"{manager.directory}/quorate.toml"}
     call, out, err = captured(words[0], *words[1:], environ=environ)
     call.interactive = call.stdin_is_tty = answer is not None
-    return cli.execute(call), out.getvalue(), err.getvalue()
+    return pacemaker_commands.execute(call), out.getvalue(), err.getvalue()
 
 
 def answer_with(monkeypatch: pytest.MonkeyPatch, text: str) -> None:

@@ -8,12 +8,13 @@ from pathlib import Path
 import click
 import pytest
 
+from quorate.cli import storage_changes
 from quorate.model.cib import Cib
 from quorate.model.storage_sets import storage_of
 from quorate.tools.backends import live
 from quorate.tools.commands import resources
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.storage import changing, works
+from quorate.tools.storage import works
 from quorate.tools.storage.works import Devices
 from tests.unit.storage_sets.agents import install
 from tests.unit.storage_sets.controllers import BARE, A, B, Controllers, call
@@ -95,7 +96,7 @@ def sited(manager: LivingManager, prepared: Path, place: Path, patch: pytest.Mon
     machine = Machine(place / "machine")
     found = Site(manager, machine)
     patch.setattr(live.LiveBackend, "local_node", lambda backend: found.here)
-    patch.setattr(changing, "Devices", lambda: Devices(str(machine.root)))
+    patch.setattr(storage_changes, "Devices", lambda: Devices(str(machine.root)))
     patch.setattr("quorate.tools.storage.disks.ask_agent", lambda *given: None)
     patch.setattr(works, "execute", found.execute)
     return found

@@ -15,9 +15,9 @@ from quorate.console.metrics.sheet import Sheet
 from quorate.core.scheduler import unpack
 from quorate.model.cib import Cib
 from quorate.model.cib.status import set_attribute
-from quorate.tools.cli import execute
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import captured
+from quorate.tools.pacemaker_commands import execute
 from quorate.tools.simulate.execution import FailedAction
 from quorate.tools.storage.create import create
 from quorate.tools.storage.wanted import Export, Volume, Wanted

@@ -15,12 +15,12 @@ import msgspec
 import pytest
 from lxml import etree
 
-from quorate.host.commands.arbiters import describe
-from quorate.host.console import carry_out
+from quorate.cli.arbiters import describe
+from quorate.cli.wrapper import carry_out
 from quorate.model.harmless import UNSEEN, at_terminal, harmless, in_xml, one_line
 from quorate.model.messages import protocol
 from quorate.model.words.reports import sentence
-from quorate.tools import cli
+from quorate.tools import pacemaker_commands
 from quorate.tools.history import text as history_text
 from quorate.tools.history.book import Entry
 from quorate.tools.invocation import Terminal, captured
@@ -108,7 +108,7 @@ def shown(file: Path, command: str, *, at_a_terminal: bool = False) -> tuple[str
     call, out, err = captured(name, *args, environ={"CIB_file": str(file), "USER": "root"})
     if at_a_terminal:
         call.out_is_tty, call.out = True, Terminal(out)
-    cli.execute(call)
+    pacemaker_commands.execute(call)
     return out.getvalue(), err.getvalue()
 
 
@@ -212,7 +212,7 @@ def test_what_a_manager_tells_forges_nothing(tmp_path: Path) -> None:
         ):
             name, *args = command.split()
             call, out, err = captured(name, *args, environ={"QUORATE_RUN": str(tmp_path), "USER": "root"})
-            cli.execute(call)
+            pacemaker_commands.execute(call)
             assert "x\\n" in out.getvalue(), command
             assert not forges(out.getvalue())
             assert not forges(err.getvalue())

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.tools import cli
+from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import Invocation, captured
 from quorate.tools.server import Server
 from quorate.tools.workers import WorkerPool
@@ -34,7 +34,7 @@ def directory(tmp_path: Path) -> Path:
 
 def run(file: Path, zone: str, *words: str) -> tuple[int, str]:
     call, out, err = captured(*words, environ={"TZ": zone, "CIB_file": str(file)}, cwd=str(file.parent))
-    return cli.execute(call), out.getvalue() + err.getvalue()
+    return pacemaker_commands.execute(call), out.getvalue() + err.getvalue()
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.tools import cli
+from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import captured
 
 STATUS = """<cib admin_epoch="0" epoch="1" num_updates="0"><configuration><crm_config/><nodes><node id="1" uname="n1"/></nodes><resources>
@@ -41,5 +41,5 @@ def test_a_time_beyond_the_calendar_is_shown_as_its_end(tmp_path: Path, command:
     file = tmp_path / "cib.xml"
     file.write_text(STATUS.format(number))
     call, out, err = captured(*command.split(), environ={"CIB_file": str(file), "USER": "root"})
-    code = cli.execute(call)
+    code = pacemaker_commands.execute(call)
     assert (code, err.getvalue()) == (0, "") and out.getvalue()

@@ -10,10 +10,10 @@ import msgspec
 import pytest
 from click.testing import CliRunner
 
+from quorate.cli import usage
 from quorate.model.cib import Cib
 from quorate.model.messages import protocol
 from quorate.model.state.usage import NodeUsage, ServiceUsage
-from quorate.tools import usage
 from quorate.tools.backends.offline import OfflineBackend
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import Invocation

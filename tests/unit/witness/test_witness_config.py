@@ -11,13 +11,14 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
+from quorate.arbiter_servers.lock_service.server import say
+from quorate.arbiter_servers.witness import config, power, record
+from quorate.cli import quorate_witness
+from quorate.cli.quorate_witness import load
 from quorate.host.agents.settings import AgentSettings
 from quorate.host.arbiters import open_driver
 from quorate.host.arbiters.witness import active_in
 from quorate.model.settings import SettingsError
-from quorate.third_party.lock_service.server import say
-from quorate.third_party.witness import command, config, power, record
-from quorate.third_party.witness.command import load
 from tests.unit.arbiters.surroundings import arbiter, surroundings
 from tests.waiting import PATIENCE_SECONDS
 
@@ -153,7 +154,7 @@ def test_what_a_node_says_of_itself_forges_no_line(tmp_path: Path, capsys: pytes
     path = tmp_path / "witness.toml"
     path.write_text(config.EXAMPLE.replace(config.STATE_DIR_DEFAULT, str(tmp_path)))
     path.chmod(0o600)
-    shown = CliRunner().invoke(command.witness, ["show", "--config", str(path)]).output
+    shown = CliRunner().invoke(quorate_witness.witness, ["show", "--config", str(path)]).output
     assert shown.count("\n") == 1 and "boot=b\\n<2>" in shown
 
 

@@ -54,7 +54,7 @@ PARTS = {
     "leases": ("model/arbiters",),
     "machine": ("tools/setup", "tools/node_files.py", "tools/doctor/machine.py", "tools/doctor/storage_files.py"),
     "manager": ("core/manager", "core/controller", "model/state/link_faults.py", "model/state/optional_parts.py"),
-    "migration": ("model/migration", "tools/migration/command.py"),
+    "migration": ("model/migration", "cli/import_.py"),
     "mistakes": ("model/settings", "model/arbiters", "model/files/saved_text.py", "model/files/toml.py"),
     "pages": ("console/pages",),
     "patterns": ("model/posix",),

@@ -12,9 +12,9 @@ from pathlib import Path
 
 import msgspec
 
+from quorate.base.locations import config_path
 from quorate.core.doctor.facts import planned_promises
 from quorate.core.doctor.next_loss import Crowded, crowded
-from quorate.locations import config_path
 from quorate.model.cib import Cib, CibError, options_at, status, validate
 from quorate.model.cib.document import Element
 from quorate.model.fencing.agents import lack_of_agent, meant_by

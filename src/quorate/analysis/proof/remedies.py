@@ -20,8 +20,8 @@ from quorate.model.cib import Cib
 from quorate.model.decoding import decoded
 from quorate.model.sentences import Sentence
 from quorate.simulation.node import WALL_EPOCH
-from quorate.tools.cli import crm
 from quorate.tools.invocation import Invocation
+from quorate.tools.pacemaker_commands import crm
 
 from .candidates import LONG_MONITOR_MS, Candidate, against, command_of, is_harmless, watchdog_candidate
 from .cases import MANY

@@ -7,7 +7,7 @@ import sys
 import time
 from typing import Literal
 
-from quorate.locations import config_path
+from quorate.base.locations import config_path
 from quorate.model.cib import Cib, CibError
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings, SettingsError

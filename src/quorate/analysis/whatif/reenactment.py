@@ -21,9 +21,9 @@ from quorate.model.messages import protocol
 from quorate.model.settings.agreed import SET
 from quorate.model.values import is_true
 from quorate.simulation.cluster import FenceDevice, SimulatedCluster
-from quorate.simulation.daily.idle import busy
 from quorate.simulation.faults.nodes import PowerCut, ServiceDies
 from quorate.simulation.ground_truth import RunningService
+from quorate.simulation.idle import busy
 from quorate.simulation.observers import Observer
 from quorate.simulation.services import OCF_ERROR, OCF_OK, OCF_PROMOTED, SimulatedAgents, SimulatedResult, plain
 from quorate.simulation.world import World

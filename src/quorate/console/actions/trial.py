@@ -20,11 +20,11 @@ from quorate.model.cib.private import known_attribute
 from quorate.model.messages import protocol
 from quorate.model.reports import ExitCode
 from quorate.model.zones import LocalTime
-from quorate.tools.cli import execute
 from quorate.tools.client import ANSWER_SECONDS, AnswerT, request_id
 from quorate.tools.failure import CommandFailed
 from quorate.tools.history.difference import difference
 from quorate.tools.invocation import Invocation
+from quorate.tools.pacemaker_commands import execute
 
 from ..values import Act, Cleanup, Clear, Maintenance, Move, Run, Standby
 

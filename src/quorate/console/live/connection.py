@@ -14,7 +14,7 @@ from typing import cast
 
 import msgspec
 
-from quorate import frames
+from quorate.base import frames
 from quorate.model.messages import protocol, visits
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import Said, Sentence, say

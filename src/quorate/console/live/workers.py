@@ -19,7 +19,7 @@ from typing import TypeVar, cast
 
 import msgspec
 
-from quorate import frames
+from quorate.base import frames
 from quorate.console.proving.task import ProofResult, Task, failed
 from quorate.host import realtime
 from quorate.model import python

@@ -10,7 +10,7 @@ import contextlib
 from collections.abc import Callable
 from pathlib import Path
 
-from quorate import directories
+from quorate.base import directories
 from quorate.core.effects import RunAgent
 from quorate.host import run_reserve
 from quorate.model.cib import bundles

@@ -19,7 +19,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate import directories, kernel
+from quorate.base import directories, kernel
 from quorate.host.services.processes import read_user
 
 from .process import acts, kill_group

@@ -17,7 +17,7 @@ from typing import Any
 
 import msgspec
 
-from quorate import directories
+from quorate.base import directories
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host.optional_parts import Guard

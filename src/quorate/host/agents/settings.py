@@ -8,7 +8,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.locations import prefixes
+from quorate.base.locations import prefixes
 from quorate.model.agents.programs import INIT_DIRECTORY, OCF_ROOT, Folders
 
 from .bundle_keys import KeyOf

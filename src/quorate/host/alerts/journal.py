@@ -23,7 +23,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate import atomic_file
+from quorate.base import atomic_file
 from quorate.host import clock
 from quorate.host.optional_parts import Guard, guarded
 from quorate.model import alerts

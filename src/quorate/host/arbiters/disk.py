@@ -12,7 +12,7 @@ import asyncio
 
 import msgspec
 
-from quorate import frames
+from quorate.base import frames
 from quorate.host.arbiters import Surroundings
 from quorate.host.disk import coming
 from quorate.host.disk.service import FRAME_BYTES_MAX, socket_of

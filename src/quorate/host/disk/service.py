@@ -29,7 +29,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate import frames
+from quorate.base import frames
 from quorate.core.arbitration import disk, disk_format, disk_timing
 from quorate.host import clock, keys, places, realtime, run_reserve, sockets
 from quorate.host.ending import COMMAND_MS, at_once, end_node

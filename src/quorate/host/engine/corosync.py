@@ -17,7 +17,7 @@ import threading
 
 import msgspec
 
-from quorate import frames, locations
+from quorate.base import frames, locations
 from quorate.core.corosync import interface
 from quorate.core.corosync.machine import CorosyncGroup
 from quorate.core.groups.machine import GroupLayer

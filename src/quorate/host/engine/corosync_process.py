@@ -13,7 +13,7 @@ import threading
 import time
 from pathlib import Path
 
-from quorate import atomic_file, directories, locations
+from quorate.base import atomic_file, directories, locations
 from quorate.host.places import PlaceError
 from quorate.model import settings
 from quorate.model.settings import corosync as corosync_conf

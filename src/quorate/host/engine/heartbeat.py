@@ -23,7 +23,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from quorate import atomic_file, frames
+from quorate.base import atomic_file, frames
 from quorate.core.groups.machine import GroupLayer
 from quorate.core.membership import configuration
 from quorate.core.membership.configuration import configuration_of

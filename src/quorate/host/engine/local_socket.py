@@ -24,7 +24,7 @@ from typing import Protocol, TypeVar
 
 import msgspec
 
-from quorate import frames
+from quorate.base import frames
 from quorate.core.groups import interface
 from quorate.core.groups.machine import GroupLayer
 from quorate.host import clock

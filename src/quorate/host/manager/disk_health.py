@@ -18,7 +18,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate import kernel
+from quorate.base import kernel
 from quorate.core import events
 from quorate.host import clock
 from quorate.host.timers import Loop

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate import frames
+from quorate.base import frames
 from quorate.host.sockets import connect
 from quorate.model.engine import group
 

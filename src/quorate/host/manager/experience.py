@@ -13,7 +13,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Protocol
 
-from quorate import atomic_file
+from quorate.base import atomic_file
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.fencing.watchdog_fencing import WATCHDOG

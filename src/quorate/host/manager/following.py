@@ -12,9 +12,8 @@ from collections.abc import Callable, Coroutine
 from pathlib import Path
 
 from quorate.core import effects, events
-from quorate.host import kept_settings, places
+from quorate.host import kept_settings, places, wanted_engine
 from quorate.host.places import Places
-from quorate.host.supervisor import engine_switch
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings.agreed import Agreed
 
@@ -67,7 +66,7 @@ class Following:
                 if effect.between != self._between and (effect.between or self._is_kept):
                     await asyncio.to_thread(kept_settings.keep_engines, self._where.state, effect.between)
                     self._between = effect.between
-                engine_switch.want(self._where.run, engine_switch.Wanted(effect.engine, effect.at))
+                wanted_engine.want(self._where.run, wanted_engine.Wanted(effect.engine, effect.at))
             except OSError as error:
                 advice = f"{self._where.state} or {self._where.run} cannot be written, so the engine stays: {error}"
                 self._tell("error", "settings", {"advice": advice})

@@ -16,7 +16,8 @@ from collections import deque
 from collections.abc import Callable
 from pathlib import Path
 
-from quorate import __version__, directories
+from quorate import __version__
+from quorate.base import directories
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.manager import Manager

@@ -9,7 +9,7 @@ import os
 from collections.abc import Callable
 from pathlib import Path
 
-from quorate import atomic_file
+from quorate.base import atomic_file
 from quorate.core import events
 from quorate.host import run_reserve
 from quorate.model.ids import SECOND

@@ -18,7 +18,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate import atomic_file, directories, frames
+from quorate.base import atomic_file, directories, frames
 from quorate.core import effects, events
 from quorate.host import clock
 from quorate.host.scheduler.worker import SchedulerJob, SchedulerResult, WorkerHello

@@ -21,7 +21,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate import atomic_file, directories
+from quorate.base import atomic_file, directories
 from quorate.core.events import StoredState
 from quorate.host import state_format
 from quorate.model.entries import MAJORITY_STEP, Position

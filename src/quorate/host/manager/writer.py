@@ -16,7 +16,7 @@ from typing import Protocol
 import msgspec
 from lxml import etree
 
-from quorate import directories
+from quorate.base import directories
 from quorate.core import effects, events
 from quorate.host import clock, memory
 from quorate.model import entries

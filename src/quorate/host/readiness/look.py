@@ -14,7 +14,7 @@ from collections.abc import Iterable, Iterator
 
 import msgspec
 
-from quorate import kernel
+from quorate.base import kernel
 from quorate.model.readiness import FACTS_MAX, Candidate, Fact, Look, PrimitiveReport, Readiness
 from quorate.model.sentences import Sentence, say
 from quorate.model.untrusted import decode_msgpack

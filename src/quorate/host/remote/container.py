@@ -12,7 +12,7 @@ import signal
 import sys
 from pathlib import Path
 
-from quorate import atomic_file
+from quorate.base import atomic_file
 from quorate.host import clock
 
 LOG_FILE = "/var/log/quorate-remote.log"

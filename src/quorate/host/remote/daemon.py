@@ -18,7 +18,8 @@ from pathlib import Path
 import click
 import msgspec
 
-from quorate import __version__, atomic_file, directories
+from quorate import __version__
+from quorate.base import atomic_file, directories
 from quorate.core import effects, events
 from quorate.core.remotes import RemoteNode
 from quorate.core.remotes.hosts import port_of
@@ -365,19 +366,8 @@ def load_key(path: Path) -> remote_key.RemoteKey:
     return remote_key.parse(read_private(path, say("keys.make-this-remote")), str(path))
 
 
-@click.command()
-@click.option("--key", "key_file", default=KEY_FILE, show_default=True, help="The key file of this remote node.")
-@click.option("--address", help="Listen on this address only. Default: on all.")
-@click.option(
-    "--port", type=click.IntRange(1, 65535), default=remote.PORT, show_default=True, help="The TCP port to listen on."
-)
-@click.option("--run-dir", default=RUN_DIR, show_default=True, help="The directory for sockets.")
-@click.option("--log-file", default="", help="The log. Default: standard error.")
-def run(key_file: str, address: str | None, port: int, run_dir: str, log_file: str) -> int:
-    """Run services on this machine for a cluster of which it is no member.
-
-    The cluster connects by a resource `ocf:pacemaker:remote`, or by `remote-node` of a virtual machine. `quorate remote-key NAME`, on a
-    cluster node, makes the key file."""
+def run_remote_node(key_file: str, address: str | None, port: int, run_dir: str, log_file: str) -> int:
+    """Serve the cluster as a remote node until the daemon is stopped, and return the exit code."""
     os.umask(places.UMASK)
     given = os.environ.pop(bundles.VARIABLE, "")  # in the container of a bundle
     if given:

@@ -10,12 +10,12 @@ import os
 import socket
 from collections.abc import Awaitable, Callable, Sequence
 
-from quorate import frames, handshake
-from quorate.handshake import HELLO_BYTES, MAGIC_BYTES, TAG_BYTES, Forged, Seal
+from quorate.base import frames, handshake
+from quorate.base.handshake import HELLO_BYTES, MAGIC_BYTES, TAG_BYTES, Forged, Seal
 from quorate.model.files.authkey import AuthKey
 from quorate.model.messages import protocol
 
-# What makes the connection to a remote node private and authentic: the handshake (`quorate.handshake`) with that node's key.
+# What makes the connection to a remote node private and authentic: the handshake (`quorate.base.handshake`) with that node's key.
 
 
 _LANGUAGE = handshake.Language(b"quorate-remote-1", b"quorate remote connection 1\0")

@@ -24,7 +24,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate import atomic_file, directories, frames
+from quorate.base import atomic_file, directories, frames
 from quorate.core.scheduler import schedule_bytes
 from quorate.host import clock, memory, places
 from quorate.host.log import Log

@@ -11,7 +11,7 @@ import os
 import zlib
 from pathlib import Path
 
-from quorate import directories, kernel
+from quorate.base import directories, kernel
 
 RUN_DIRECTORY = Path("/run/quorate")  # unless the settings name another
 FOLDER = "services"

@@ -7,7 +7,7 @@ import os
 from collections.abc import Sequence
 from pathlib import Path
 
-from quorate import directories
+from quorate.base import directories
 from quorate.host import run_reserve
 from quorate.model import python
 

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate import atomic_file
+from quorate.base import atomic_file
 from quorate.host import run_reserve
 from quorate.model.decoding import decoded
 

@@ -13,7 +13,7 @@ from pathlib import PurePath
 
 import msgspec
 
-from quorate import kernel
+from quorate.base import kernel
 
 from .groups import PROCESSES_MAX, Groups
 from .processes import Process, ProcessStat, children, program_of, read_stat, read_user

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate import kernel
+from quorate.base import kernel
 
 from .groups import PROCESSES_MAX
 from .processes import children

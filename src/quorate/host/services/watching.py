@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from pathlib import Path
 
-from quorate import kernel
+from quorate.base import kernel
 from quorate.host import clock
 from quorate.host.optional_parts import Guard, GuardedLoop, guarded
 from quorate.host.timers import Loop

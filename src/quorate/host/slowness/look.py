@@ -14,7 +14,7 @@ import sys
 import time
 from typing import Any
 
-from quorate import kernel
+from quorate.base import kernel
 
 from . import places, sockets, tasks
 from .tasks import DESCRIPTOR, POLLS

@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 from typing import Any, NamedTuple
 
-from quorate import kernel
+from quorate.base import kernel
 
 from . import tasks
 from .tasks import DESCRIPTOR, PATH_FIRST, PATH_SECOND

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from quorate import frames
+from quorate.base import frames
 from quorate.host import sockets
 
 

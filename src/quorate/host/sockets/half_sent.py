@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable
 from typing import Generic, Protocol, TypeVar
 
-from quorate.frames import FrameReader
+from quorate.base.frames import FrameReader
 from quorate.model.ids import SECOND
 
 PATIENCE_NS = 30 * SECOND

@@ -24,10 +24,9 @@ from typing import assert_never
 import click
 import msgspec
 
-from quorate import atomic_file, directories
+from quorate.base import atomic_file, directories
 from quorate.core.update.updater import ClusterWord, Task, TaskResult, UpdateJob, Updater
 from quorate.host import clock, places
-from quorate.host.console import config_option
 from quorate.host.keys import read_private
 from quorate.host.log import Log
 from quorate.host.manager_client import ask
@@ -85,7 +84,7 @@ class Tasks:
                 manager_of(programs, options.program).fetch(packages)
                 require_room(has_kernel=bool(reboots.expected(packages)))
             case Task.CLEAR | Task.CHECK:
-                ended = programs.run(python.module("quorate.command", "update", "look", task.value, self._node))
+                ended = programs.run(python.command("update", "look", task.value, self._node))
                 if ended.code:
                     raise TaskFailed(ended.complaint.removeprefix("quorate: "))
             case Task.LEAVE:
@@ -325,13 +324,8 @@ def _home(config: str | None, key: str) -> Home:
     )
 
 
-@click.command()
-@config_option
-@click.option("--key", default=REMOTE_KEY, show_default=True, help="On a remote node: its key file.")
-def updater(config: str | None, key: str) -> int:
-    """Do this node's part of `quorate update`, and let reboots wait for their turn.
-
-    systemd starts it together with quorate, as the unit quorate-updater."""
+def run_updater(config: str | None, key: str) -> int:
+    """Run this node's updater and return its exit code. After an upgrade, it replaces itself with the installed version."""
     os.umask(places.UMASK)
     try:
         home = _home(config, key)
@@ -352,5 +346,5 @@ def updater(config: str | None, key: str) -> int:
         click.echo(f"error: {home.state}: {why}", err=True)
         return 1
     if UpdaterService(home, Log(home.node, "updater", home.log_file)).serve():
-        os.execv(sys.executable, python.module("quorate.command", *sys.argv[1:]))
+        os.execv(sys.executable, python.command(*sys.argv[1:]))
     return 0

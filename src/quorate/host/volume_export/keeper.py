@@ -22,7 +22,7 @@ from pathlib import Path
 import click
 import msgspec
 
-from quorate import directories
+from quorate.base import directories
 from quorate.core.volume_export import interface
 from quorate.core.volume_export.interface import notice_in, owner_in, successor_in
 from quorate.host import clock, places, run_reserve
@@ -245,14 +245,8 @@ AGAIN_SECONDS = 1
 _OOM_SCORE = -900
 
 
-@click.command()
-@click.option("--foreground", is_flag=True, help="Stay in the foreground. Do not restart after a failure.")
-def fronts(foreground: bool) -> int:
-    """Serve the volumes that two controllers export.
-
-    The agent ocf:quorate:VolumeFront starts this command. You do not need to run it. It returns when agents can use it, and ends after the
-    last volume was stopped.
-    """
+def start_keeper(foreground: bool) -> int:
+    """Start the keeper unless one is running, and return the exit code. Without `foreground`, return once it accepts requests."""
     directory = Path(os.environ.get("QUORATE_RUN") or RUN_DEFAULT) / "fronts"
     try:
         directories.own(directory, 0o700)

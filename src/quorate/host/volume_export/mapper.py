@@ -9,7 +9,7 @@ import fcntl
 import os
 import struct
 
-from quorate import kernel
+from quorate.base import kernel
 
 CONTROL = "/dev/mapper/control"
 _HEADER = struct.Struct(

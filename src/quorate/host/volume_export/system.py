@@ -6,7 +6,7 @@ import os
 import subprocess
 from pathlib import Path
 
-from quorate import kernel
+from quorate.base import kernel
 
 from . import discovery, mapper
 

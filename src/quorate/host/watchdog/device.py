@@ -28,7 +28,7 @@ from typing import Protocol
 
 import msgspec
 
-from quorate import softdog
+from quorate.base import softdog
 from quorate.host import ioctl, sockets
 from quorate.host.sockets.admission import is_allowed
 from quorate.host.spare import GO, shown_ready

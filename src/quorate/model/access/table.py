@@ -364,7 +364,7 @@ REMOTE_NODE = Listener(
 LOCK_SERVICE = Listener(
     title="The lock service",
     address="its `listen` address, HTTP or HTTPS",
-    files=("third_party/lock_service/server.py",),
+    files=("arbiter_servers/lock_service/server.py",),
     credential="the token of a client",
     requests={
         "/v1/locks/{name}": Rule("see, take, renew or release a lock", _AUTHENTICATED),
@@ -378,7 +378,7 @@ LOCK_SERVICE = Listener(
 PLAIN_LOCK_SERVICE = Listener(
     title="The lock service's plain interface",
     address="its own address, if configured",
-    files=("third_party/lock_service/server.py",),
+    files=("arbiter_servers/lock_service/server.py",),
     credential="what the configuration asks of a plain client",
     requests={
         "/lock": Rule("take a lock", _AUTHENTICATED),
@@ -390,7 +390,7 @@ PLAIN_LOCK_SERVICE = Listener(
 WITNESS = Listener(
     title="The witness",
     address="its `listen` address, HTTP or HTTPS",
-    files=("third_party/witness/server.py",),
+    files=("arbiter_servers/witness/server.py",),
     credential="the token of a client",
     requests={
         "/v1/clusters/{name}": Rule("see what the witness knows of a cluster", _AUTHENTICATED),

@@ -1,6 +1,6 @@
 """How a new node gets its files from one that has them: the messages, the code, and what differs in the new node's file.
 
-The two shake hands with the code (`quorate.handshake`); then everything is sealed:
+The two shake hands with the code (`quorate.base.handshake`); then everything is sealed:
 
     new node                      node that invites
     Proof            ->                                 whoever can seal this knows the code of a node, and comes from its address

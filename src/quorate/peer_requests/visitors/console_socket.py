@@ -18,7 +18,7 @@ from typing import Final
 import msgspec
 from lxml import etree
 
-from quorate import frames
+from quorate.base import frames
 from quorate.core.access import changes
 from quorate.host import clock, manager_client
 from quorate.model import entries

@@ -16,7 +16,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.frames import frame, read
+from quorate.base.frames import frame, read
 from quorate.host.listening import place_of
 from quorate.host.places import Places
 from quorate.host.sockets.admission import ConnectionQuota, is_root

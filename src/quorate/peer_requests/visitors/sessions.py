@@ -16,7 +16,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate import atomic_file
+from quorate.base import atomic_file
 from quorate.host.web.access import token_hash
 from quorate.model.messages.visits import CODE_SECONDS
 from quorate.model.signed import read as read_signed

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate import frames
+from quorate.base import frames
 from quorate.model.sentences import say
 from quorate.model.store import requests
 

@@ -14,7 +14,7 @@ from pathlib import Path
 import msgspec
 import tomlkit
 
-from quorate.locations import config_path
+from quorate.base.locations import config_path
 from quorate.model.cib import Cib
 from quorate.model.files.toml import values_of
 from quorate.model.masked_urls import has_masked_url, mask_urls

@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 import click
 import msgspec
 
-from quorate.locations import config_path
+from quorate.base.locations import config_path
 from quorate.model.messages import courier, protocol
 from quorate.model.messages import settings as settings_protocol
 from quorate.model.messages.courier import Fit, Fitness, Follow

@@ -19,7 +19,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate import locations
+from quorate.base import locations
 from quorate.model.files import authkey
 from quorate.model.messages.courier import Fitness
 from quorate.model.sentences import halves, say

@@ -11,8 +11,8 @@ from collections.abc import Mapping
 from html import escape
 from pathlib import Path
 
+from quorate.base.locations import prefixes
 from quorate.checks.programs import NotChecked, run
-from quorate.locations import prefixes
 from quorate.model.agents import programs
 from quorate.model.agents.programs import INIT_DIRECTORY, OCF_ROOT, Folders, NoSuchAgent, folders_of, is_name, program
 

@@ -10,7 +10,7 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from quorate import atomic_file
+from quorate.base import atomic_file
 from quorate.model import confinement
 from quorate.model.confinement import APPARMOR, SELINUX
 

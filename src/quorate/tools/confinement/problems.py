@@ -12,7 +12,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate import kernel
+from quorate.base import kernel
 from quorate.core.doctor import MachineProblem
 from quorate.model import confinement
 from quorate.model.confinement import APPARMOR, Need, Unconfined

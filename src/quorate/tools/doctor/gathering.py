@@ -13,8 +13,8 @@ from pathlib import Path
 import msgspec
 
 from quorate import __version__
+from quorate.base.locations import LAST_EXIT_FILE
 from quorate.core.doctor import Facts, MachineFacts, Peer, Running, problem_of_room, problem_of_run_directory
-from quorate.locations import LAST_EXIT_FILE
 from quorate.model.cib import Cib, CibError
 from quorate.model.messages import courier, protocol
 from quorate.model.promises import has_feeder

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, TypedDict
 
-from quorate import kernel
+from quorate.base import kernel
 from quorate.checks.programs import NotChecked, run
 from quorate.core.doctor import Card
 from quorate.model import watchdog_driver

@@ -16,15 +16,12 @@ from collections.abc import Callable, Collection, Sequence
 import click
 import msgspec
 
-from quorate.handshake import Forged
-from quorate.locations import config_path
-from quorate.model.files import authkey
+from quorate.base.handshake import Forged
 from quorate.model.messages import enrolment
-from quorate.model.settings import SerialLink, Settings, SettingsError, text_of_file
+from quorate.model.settings import SerialLink, Settings
 
 from ..failure import CommandFailed, Exit
-from ..node_files import read_settings, running_status
-from ..staging import config_option
+from ..node_files import running_status
 from .keys import Carried, carried
 from .talk import SECONDS, Talk, TalkBroken
 
@@ -208,41 +205,6 @@ def is_among(peer: str, addresses: Collection[str]) -> bool:
     """Whether a peer's address is one of these. Addresses may be written in several ways; the peer's can name its interface."""
     plain = ipaddress.ip_address(peer.partition("%")[0])
     return any(plain == ipaddress.ip_address(each.partition("%")[0]) for each in addresses)
-
-
-@click.command()
-@click.argument("nodes", nargs=-1, metavar="[NODE ...]")
-@click.option(
-    "--minutes", type=click.IntRange(1, 1440), default=10, show_default=True, help="How many minutes the code is valid."
-)
-@click.option(
-    "--port",
-    type=click.IntRange(1, 65535),
-    default=enrolment.PORT,
-    show_default=True,
-    help="The TCP port to listen on.",
-)
-@config_option
-def invite(nodes: tuple[str, ...], minutes: int, port: int, config: str | None) -> int:
-    """Give quorate.toml and the key to new nodes.
-
-    The command prints what to type on the new nodes, and waits for them. Without NODE, it invites all nodes in quorate.toml that do not
-    run."""
-    path = config_path(config)
-    try:
-        settings = read_settings(path)
-        text = text_of_file(path.read_bytes(), str(path))
-        return hold(settings, text, nodes, minutes, port)
-    except SettingsError as error:
-        for mistake in error.mistakes:
-            click.echo(f"error: {mistake}", err=True)
-        return Exit.CONFIG
-    except authkey.AuthKeyError as error:
-        click.echo(f"error: {error}", err=True)
-        return Exit.CONFIG
-    except CommandFailed as failure:
-        click.echo(f"error: {failure.message}", err=True)
-        return failure.code
 
 
 def hold(settings: Settings, text: str, named: Sequence[str], minutes: int, port: int = enrolment.PORT) -> int:

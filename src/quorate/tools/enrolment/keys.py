@@ -15,7 +15,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.locations import corosync_conf_path
+from quorate.base.locations import corosync_conf_path
 from quorate.model.files import authkey
 from quorate.model.sentences import say, with_remedy
 from quorate.model.settings import Settings

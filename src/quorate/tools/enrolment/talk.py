@@ -1,4 +1,5 @@
-"""The conversation of an invitation on a stream: the handshake with the code (`quorate.handshake`), then sealed messages with their length.
+"""The conversation of an invitation on a stream: the handshake with the code (`quorate.base.handshake`), then sealed
+messages with their length.
 
 So a recording of it stays closed, also to who learns the code later. Up to version 0.1.0 the keys were made of the code alone. What such a
 version says is known by its first bytes: it gets no key, and is told that the versions differ.
@@ -14,8 +15,8 @@ from typing import TypeVar
 
 import msgspec
 
-from quorate import frames, handshake
-from quorate.handshake import HELLO_BYTES, MAGIC_BYTES
+from quorate.base import frames, handshake
+from quorate.base.handshake import HELLO_BYTES, MAGIC_BYTES
 from quorate.model.messages import enrolment
 
 LANGUAGE = handshake.Language(b"quorate-enrol-2\n", b"quorate enrolment 2\0")

@@ -1,30 +1,23 @@
-"""`quorate explain [RESOURCE] [--node N] [--json] [-x FILE]`."""
+"""Read the cluster's state and build the answer of `quorate explain`, for the command, the console and the simulator."""
 
 from __future__ import annotations
 
 import json
-import os
-import sys
 from contextlib import closing
 
-import click
 import msgspec
 from lxml import etree
 
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.outcome import primitives
-from quorate.model.entries import is_of
 from quorate.model.harmless import one_line
 from quorate.model.messages import protocol
-from quorate.model.sentences import say
-from quorate.model.state import left_running
-from quorate.model.words import in_words
 from quorate.model.zones import LocalTime
 
 from ..backends import is_offline, open_backend
 from ..cib_text import root_of
 from ..failure import CommandFailed, Exit
-from ..invocation import Invocation, from_process
+from ..invocation import Invocation
 from . import causes, text, trials
 
 
@@ -130,54 +123,3 @@ def holds_up(view: causes.Explanation, waiting: tuple[protocol.Waiting, ...]) ->
 def _lost_node(waiting: protocol.Waiting) -> object:
     """Whom it is about. The manager of an earlier release sends a text only, which begins with the name."""
     return waiting.text.partition(" ")[0] if waiting.said is None else waiting.said.fields.get("node")
-
-
-def _with_members(root: etree._Element, resource: str) -> list[str]:
-    """Return the name of a resource, and those of the primitives in it."""
-    holders = (element for element in root.iterfind("configuration/resources//*") if element.get("id") == resource)
-    return [resource, *(primitive.get("id", "") for holder in holders for primitive in holder.iter("primitive"))]
-
-
-@click.command(context_settings={"help_option_names": ["-h", "--help"]})
-@click.argument("resource", required=False)
-@click.option("-N", "--node", help="Say only why RESOURCE is not on this node, and what would move it there.")
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
-@click.option(
-    "-x", "--xml-file", "file", help="Use the CIB in this file instead of the cluster's ('-': standard input)."
-)
-def explain(resource: str | None, node: str | None, as_json: bool, file: str | None) -> None:
-    """Explain why RESOURCE runs where it does, or why it does not run. Without RESOURCE: how all of them stand, what is wrong first.
-
-    The command also says why RESOURCE is not on another node, and what would move it."""
-    if resource is None and node is not None:
-        raise click.UsageError("--node needs a RESOURCE")
-    call = from_process("quorate", [])
-    try:
-        root = read_cib(call, file)
-        now, reply = moment(call, root, file), status(call, file)
-        if (
-            resource is not None
-            and reply is not None
-            and reply.configuration_synced
-            and root.find("status/node_state") is None
-        ):
-            raise CommandFailed(Exit.INSUFFICIENT_PRIV, in_words(say("cluster.nodes-hidden")))
-        if resource is None:
-            from .overview import overview  # with the doctor, which the other answers do not need
-
-            click.echo(overview(root, now, reply, as_json))
-        else:
-            click.echo(answer(root, now, resource, node, as_json, reply.waiting if reply is not None else ()))
-            for name, said in reply.slow if reply is not None and not as_json else ():
-                if is_of(resource, name):
-                    click.echo(in_words(said))
-            for said in left_running.among(reply.sentences) if reply is not None and not as_json else ():
-                if any(is_of(name, str(said.fields["resource"])) for name in _with_members(root, resource)):
-                    click.echo(one_line(in_words(said)))
-            if reply is not None and not as_json and any(is_of(resource, name) for name in reply.polled):
-                click.echo(in_words(say("services.polled", resource=resource, node=reply.node)))
-    except CommandFailed as failure:
-        click.echo(f"quorate: {failure.message}", err=True)
-        sys.exit(failure.code)
-    except BrokenPipeError:
-        os._exit(141)

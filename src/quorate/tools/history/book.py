@@ -14,7 +14,7 @@ from pathlib import Path
 import msgspec
 from lxml import etree
 
-from quorate import atomic_file
+from quorate.base import atomic_file
 from quorate.core.replication.stored import carry_out
 from quorate.model import entries
 from quorate.model.cib import Cib, CibError

@@ -9,7 +9,7 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
-from quorate.locations import prefixes
+from quorate.base.locations import prefixes
 
 
 def prefix() -> Path:

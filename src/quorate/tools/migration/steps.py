@@ -15,7 +15,8 @@ from collections.abc import Iterator, Sequence
 from contextlib import closing
 from pathlib import Path
 
-from quorate import __version__, directories
+from quorate import __version__
+from quorate.base import directories
 from quorate.model.cib import Cib, options_at
 from quorate.model.cib.options import option_texts
 from quorate.model.entries import Position
@@ -28,9 +29,9 @@ from quorate.model.settings import corosync as corosync_conf
 from quorate.model.settings.corosync import Section
 from quorate.model.state.files import GENERATION_NAME, JOURNAL_NAME, sealed, unsealed
 from quorate.model.words import in_words
+from quorate.tools.pacemaker_commands import execute
 
 from ..backends import open_backend
-from ..cli import execute
 from ..failure import CommandFailed, Exit
 from ..installation.places import has_systemd
 from ..invocation import Invocation

@@ -1,4 +1,4 @@
-"""`quorate check`: what on this machine does not fit quorate.toml. Every finding names its place and what to do."""
+"""Check whether this machine fits quorate.toml. Every finding names its place and what to do."""
 
 from __future__ import annotations
 
@@ -14,25 +14,22 @@ import stat
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 
-import click
 from msgspec.structs import replace
 
-from quorate import locations, softdog
+from quorate.base import locations, softdog
 from quorate.checks.programs import NotChecked, run
-from quorate.locations import config_path
 from quorate.model import python, watchdog_driver
 from quorate.model.alerts.answers import USER as ANSWERS
 from quorate.model.arbiters import Nature
 from quorate.model.files import authkey
 from quorate.model.messages.courier import MachineProblem
 from quorate.model.sentences import Said, halves, say, with_remedy
-from quorate.model.settings import BroadcastLink, Link, MulticastLink, SerialLink, Settings, SettingsError
+from quorate.model.settings import BroadcastLink, Link, MulticastLink, SerialLink, Settings
 from quorate.model.state.console import USER as CONSOLE
 from quorate.model.store.requests import ETCD_USER as ETCD
 from quorate.model.untrusted import decode_json
-from quorate.tools.node_files import is_running, read_keys, read_settings
+from quorate.tools.node_files import is_running, read_keys
 
-from ..failure import Exit, fail
 from ..installation import accounts
 from . import corosync, networkd
 
@@ -40,38 +37,6 @@ TRIAL_SECONDS = 10.0  # for the arbiters to be tried in, beyond their own patien
 SOCKET_PATH_MAX = 107  # sun_path, unix(7)
 PORT_IN_USE = "machine.port-in-use"
 IsOwn = Callable[[str, int], bool]
-
-
-@click.command()
-@click.argument("path", required=False)
-@click.option(
-    "--config", type=click.Path(dir_okay=False), help="The same as PATH. Other commands have this option, too."
-)
-def check(path: str | None, config: str | None) -> int:
-    """Check quorate.toml and whether this machine fits it.
-
-    PATH is the file to check. Default: $QUORATE_CONFIG, else the file in /etc/quorate."""
-    if path and config:
-        return fail(Exit.USAGE, f"two files to check, {path} and {config}: give one")
-    target = config_path(path or config)
-    try:
-        settings = read_settings(target)
-    except SettingsError as error:
-        for mistake in error.mistakes:
-            click.echo(f"error: {mistake}", err=True)
-        return Exit.CONFIG
-    findings = list(examine(settings))
-    for finding in findings:
-        click.echo(str(finding), err=finding.fatal)
-    if any(finding.fatal for finding in findings):
-        return Exit.CONFIG
-    links = ", ".join(f"{link.name} ({link.kind})" for link in settings.my_links) or "none"
-    click.echo(
-        f"{target}: node {settings.node} (id {settings.node_id}) of cluster {settings.cluster}; "
-        f"{len(settings.nodes)} nodes; links: {links}; digest {settings.digest()}"
-    )
-    click.echo("fine" if not findings else f"usable, with {len(findings)} warning{'s' if len(findings) > 1 else ''}")
-    return Exit.OK
 
 
 def examine(settings: Settings) -> Iterator[MachineProblem]:
@@ -392,7 +357,7 @@ def faulty_arbiters(settings: Settings) -> dict[str, Said]:
     asked = [arbiter for arbiter in settings.arbiters if arbiter.nature is not Nature.POSTPONE]
     if not asked:
         return {}
-    command = python.module("quorate.command", "arbiters", "--try", "--json", "--config")
+    command = python.command("arbiters", "--try", "--json", "--config")
     patience_s = TRIAL_SECONDS + max(arbiter.timeout_ms for arbiter in asked) / 1000
     try:
         result = run([*command, os.path.abspath(settings.source)], environ=os.environ, seconds=patience_s)

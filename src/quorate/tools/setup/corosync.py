@@ -11,7 +11,7 @@ from pathlib import Path
 
 import click
 
-from quorate import atomic_file, locations
+from quorate.base import atomic_file, locations
 from quorate.model.messages.courier import MachineProblem
 from quorate.model.sentences import say, with_remedy
 from quorate.model.settings import Settings

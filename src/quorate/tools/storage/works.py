@@ -10,7 +10,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate import kernel
+from quorate.base import kernel
 from quorate.tools.monitor.storage_sets import SetState, Whereabouts, states
 
 from ..backends import Backend

@@ -16,7 +16,7 @@ import socket
 
 import msgspec
 
-from quorate import frames
+from quorate.base import frames
 from quorate.model.decoding import decoded
 
 _FRAME_BYTES_MAX = 16 * 1024 * 1024  # more than the kernel allows for a command line with its environment

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 
 import msgspec
 
-from quorate import frames
+from quorate.base import frames
 from quorate.model.sentences import say
 from quorate.model.store import requests
 from quorate.model.store.requests import why_not

@@ -9,7 +9,7 @@ import os
 import click
 import msgspec
 
-from quorate.locations import config_path
+from quorate.base.locations import config_path
 from quorate.model.sentences import say
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings.parts import ETCD_PORT

@@ -17,14 +17,14 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-import quorate.command
-import quorate.third_party.lock_service.command
-import quorate.third_party.witness.command
-import quorate.third_party.witness.server
+import quorate.arbiter_servers.witness.server
+import quorate.cli.main
+import quorate.cli.quorate_arbiter
+import quorate.cli.quorate_witness
+from quorate.cli.quorate_arbiter import write_certificate
 from quorate.host import confinement, realtime
 from quorate.model.confinement import ROLES, TRIAL_NAME
 from quorate.model.words import in_words
-from quorate.third_party.lock_service.command import write_certificate
 from quorate.tools.confinement import problems
 
 SHARED, ETC, NODE = Path("/mnt"), Path("/etc/quorate"), os.environ["node"]
@@ -118,7 +118,7 @@ def done(name: str, act: Callable[[], object]) -> tuple[bool, str]:
 
 
 def command(*words: str) -> tuple[bool, str]:
-    return done("command", lambda: quorate.command.main(words))
+    return done("command", lambda: quorate.cli.main.main(words))
 
 
 def ask(url: str, body: str | None = None, token: str = TOKEN) -> str:
@@ -182,9 +182,9 @@ def set_up() -> None:
 
 
 def start() -> None:
-    started["node"] = fork("quorate", lambda: quorate.command.main(["run"]))
-    started["arbiter"] = fork("quorate-arbiter", lambda: quorate.third_party.lock_service.command.main(["run"]))
-    started["witness"] = fork("quorate-witness", lambda: quorate.third_party.witness.command.main(["run"]))
+    started["node"] = fork("quorate", lambda: quorate.cli.main.main(["run"]))
+    started["arbiter"] = fork("quorate-arbiter", lambda: quorate.cli.quorate_arbiter.main(["run"]))
+    started["witness"] = fork("quorate-witness", lambda: quorate.cli.quorate_witness.main(["run"]))
 
 
 def third_parties() -> None:

@@ -8,9 +8,11 @@ from __future__ import annotations
 
 import sys
 
-from quorate import command
-from quorate.simulation import mutants
-from quorate.simulation.random_faults import campaign as campaign  # the import registers all mutants of a cluster
+from quorate.cli import main as command
+from quorate.simulation.campaigns.random_faults import (
+    campaign as campaign,  # the import registers all mutants of a cluster
+)
+from quorate.simulation.campaigns.random_faults import mutants
 
 NAMES = tuple(mutants.MUTANTS)
 

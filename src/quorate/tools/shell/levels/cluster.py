@@ -11,8 +11,8 @@ import sys
 import time
 from pathlib import Path
 
+from quorate.base.locations import config_file
 from quorate.core.doctor import Severity, cost_of_leaving, examine
-from quorate.locations import config_file
 from quorate.model import python
 from quorate.model.messages import protocol
 from quorate.model.node_names import as_known
@@ -322,7 +322,7 @@ def _quorate(session: Session, subcommand: str, words: list[str]) -> int:
 
 
 def _program(subcommand: str, words: list[str]) -> list[str]:
-    return python.module("quorate.command", subcommand, *words)
+    return python.command(subcommand, *words)
 
 
 def _elsewhere(remedy: str) -> Run:

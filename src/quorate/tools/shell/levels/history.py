@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator
 
 import msgspec
 
-from quorate.locations import config_file
+from quorate.base.locations import config_file
 from quorate.model.cib import Cib
 from quorate.model.cib.copies import copies
 from quorate.model.messages import protocol

@@ -1,0 +1,62 @@
+"""Who may ask: tokens by their hash, and addresses of the plain interface. No input or output.
+
+All hashes are compared, each in constant time, whoever asks.
+"""
+
+from __future__ import annotations
+
+import hmac
+import ipaddress
+from collections.abc import Sequence
+
+from quorate.host.web.access import bearer, random_token
+from quorate.host.web.access import token_hash as token_hash
+
+from .config import PlainClient, TokenClient
+
+TOKEN_PREFIX = "qa_"
+
+
+def new_token() -> str:
+    return random_token(TOKEN_PREFIX)
+
+
+class Tokens:
+    def __init__(self, clients: Sequence[TokenClient]) -> None:
+        self._clients = [(client.token_sha256.lower(), client) for client in clients]
+
+    def client(self, authorization: str) -> TokenClient | None:
+        """Whose the header `Bearer TOKEN` is; None: nobody's."""
+        if not (token := bearer(authorization)):
+            return None
+        digest = token_hash(token)
+        found = None
+        for known, client in self._clients:
+            if hmac.compare_digest(known, digest):
+                found = client
+        return found
+
+
+class AccessDenied(Exception):
+    """The client may not ask, or must say who it is; the text says which."""
+
+
+def plain_client(clients: Sequence[PlainClient], address: str, name: str) -> PlainClient:
+    """Who asks on the plain interface: by its address, and by `name` where several share it. Raises `AccessDenied`."""
+    try:
+        asking = ipaddress.ip_address(address)
+    except ValueError:
+        raise AccessDenied("the client has no address") from None
+    if isinstance(asking, ipaddress.IPv6Address) and asking.ipv4_mapped:
+        asking = asking.ipv4_mapped
+    known = [client for client in clients if asking in client.network]
+    if not known:
+        raise AccessDenied("this address may not ask")
+    if name:
+        named = [client for client in known if client.name == name]
+        if not named:
+            raise AccessDenied("no client of this name may ask from this address")
+        return named[0]
+    if len(known) > 1:
+        raise AccessDenied("several clients share this address: add ?client=NAME")
+    return known[0]

@@ -1,0 +1,291 @@
+"""The HTTP interfaces. That in JSON has `POST /v1/locks/NAME`, `GET /v1/locks/NAME`, `/metrics`, `/healthz`, `/openapi.json` and `/docs`.
+
+Decided here: what a request must look like, and which HTTP status an outcome is. Bodies are bounded, must arrive in time, and
+hold known keys only. `openapi` describes the same tables.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from typing import TypeVar
+
+import msgspec
+from starlette.applications import Starlette
+from starlette.exceptions import HTTPException
+from starlette.requests import ClientDisconnect, Request
+from starlette.responses import PlainTextResponse, Response
+from starlette.routing import Route
+
+from quorate.core import locks
+from quorate.core.locks import LockOutcome, Wish
+from quorate.host import clock
+from quorate.host.web.access import Rates, network_of
+from quorate.host.web.entrance import greet
+from quorate.host.web.listed import listed_routes
+from quorate.host.web.methods import allowed
+from quorate.model.access.rules import Role
+from quorate.model.access.table import LOCK_SERVICE, PLAIN_LOCK_SERVICE
+from quorate.model.arbiters import Operation
+from quorate.model.untrusted import decode_json
+
+from . import openapi
+from . import service as metrics
+from .access import AccessDenied, Tokens, plain_client
+from .config import NAME, ArbiterConfig, Plain, TokenClient
+from .openapi import MESSAGES, STATUS, Ask, Mistaken, Told, Unserved
+from .service import LockService, Metrics, Unavailable
+
+BODY_BYTES_MAX = 4_096
+BODY_SECONDS_MAX = 5.0
+RATE_OF_STRANGERS = 5.0  # refused tokens a second from one address, before it is not looked at any more
+RATE_OF_READERS = 10.0  # of pages that need no token
+
+
+class HttpRefusal(Exception):
+    """A request was not decided: HTTP status, code and one sentence for the client."""
+
+    def __init__(self, status: int, error: str, message: str, retry_after: int = 0) -> None:
+        super().__init__(message)
+        self.status = status
+        self.error = error
+        self.retry_after = retry_after
+
+
+_encode = msgspec.json.Encoder().encode
+_T = TypeVar("_T")
+
+
+def json_response(value: object, status: int = 200, headers: dict[str, str] | None = None) -> Response:
+    return Response(_encode(value), status, headers, media_type="application/json")
+
+
+class Interface:
+    def __init__(self, configuration: ArbiterConfig, service: LockService, counted: metrics.Metrics) -> None:
+        self._configuration = configuration
+        self._service = service
+        self._metrics = counted
+        self._tokens = Tokens(configuration.clients)
+        self._rates = Rates()
+        self._strangers = Rates()
+        self._readers = Rates()
+
+    def application(self) -> Starlette:
+        guarded = [
+            Route("/v1/locks/{name}", self._guarded(self._post), methods=["POST"]),
+            Route("/v1/locks/{name}", self._guarded(self._get), methods=["GET"]),
+        ]
+        public = [
+            *self._open_pages(),
+            Route("/openapi.json", self._open(self._openapi)),
+            Route("/docs", self._open(self._docs)),
+        ]
+        routes = listed_routes(LOCK_SERVICE, Role.AUTHENTICATED, guarded) + listed_routes(
+            LOCK_SERVICE, Role.OTHER, public
+        )
+        return Starlette(routes=routes, exception_handlers=HANDLERS)
+
+    def _open_pages(self) -> list[Route]:
+        return [Route("/metrics", self._open(self._page_of_metrics)), Route("/healthz", self._open(self._health))]
+
+    def _open(self, handler: Callable[[Request], Awaitable[Response]]) -> Callable[[Request], Awaitable[Response]]:
+        """An endpoint for everybody, but not so often that the locks wait for it."""
+
+        async def endpoint(request: Request) -> Response:
+            address = network_of(request.client.host) if request.client else ""
+            if self._readers.allows(address, RATE_OF_READERS, clock.now()):
+                return await handler(request)
+            told = Mistaken(
+                error="too-many-requests", message=f"more than {RATE_OF_READERS:g} requests a second from one address"
+            )
+            return json_response(told, 429, {"Retry-After": "1"})
+
+        return endpoint
+
+    def _guarded(
+        self, handler: Callable[[Request, TokenClient], Awaitable[Response]]
+    ) -> Callable[[Request], Awaitable[Response]]:
+        async def endpoint(request: Request) -> Response:
+            try:
+                return await handler(request, self._client_of(request))
+            except HttpRefusal as refusal:
+                self._metrics.refused.labels("json", refusal.error).inc()
+                headers = {"Retry-After": str(refusal.retry_after)} if refusal.retry_after else {}
+                if refusal.status == 401:
+                    headers["WWW-Authenticate"] = "Bearer"
+                if refusal.status in (408, 413):
+                    headers["Connection"] = "close"
+                return json_response(Mistaken(error=refusal.error, message=str(refusal)), refusal.status, headers)
+            except Unavailable as error:
+                self._metrics.refused.labels("json", "unavailable").inc()
+                return json_response(Unserved(error="unavailable", message=str(error)), 503, {"Retry-After": "1"})
+            except ClientDisconnect:
+                return Response(status_code=400)
+
+        return endpoint
+
+    def _client_of(self, request: Request) -> TokenClient:
+        now = clock.now()
+        address = network_of(request.client.host) if request.client else ""
+        client = self._tokens.client(request.headers.get("authorization", ""))
+        if client is None:
+            if not self._strangers.allows(address, RATE_OF_STRANGERS, now):
+                raise HttpRefusal(429, "too-many-requests", "too many requests without a valid token", 1)
+            raise HttpRefusal(401, "unauthorized", "send the client's token: Authorization: Bearer TOKEN")
+        if not self._rates.allows(client.name, client.rate_per_s, now):
+            raise HttpRefusal(429, "too-many-requests", f"more than {client.rate_per_s:g} requests a second", 1)
+        greet(request.scope, client.name)
+        return client
+
+    def _name_of(self, request: Request, client: TokenClient) -> str:
+        name = str(request.path_params["name"])
+        if not NAME.fullmatch(name):
+            raise HttpRefusal(400, "bad-name", "a lock's name has up to 64 letters, digits, and . _ -")
+        if not client.may_ask_for(name):
+            raise HttpRefusal(403, "forbidden", f"client {client.name} may not ask for this lock: see its `locks`")
+        return name
+
+    async def _post(self, request: Request, client: TokenClient) -> Response:
+        name = self._name_of(request, client)
+        ask = await self._decoded(request, Ask)
+        owner = ask.owner or client.name
+        if not client.may_speak_for(owner):
+            raise HttpRefusal(
+                403, "forbidden", f"client {client.name} may not ask in the name of {owner!r}: see its `owners`"
+            )
+        operation = Operation(ask.operation)
+        self._check_ttl(operation, ask.ttl_ms)
+        wanted = locks.LockRequest(
+            lock=name,
+            operation=operation,
+            owner=owner,
+            ttl_ms=ask.ttl_ms,
+            token=ask.token,
+            epoch=ask.epoch,
+            lineage=ask.lineage,
+        )
+        return await self._answer(wanted)
+
+    async def _get(self, request: Request, client: TokenClient) -> Response:
+        name = self._name_of(request, client)
+        return await self._answer(locks.LockRequest(lock=name, operation=Operation.LOOK, owner=client.name))
+
+    async def _answer(self, wanted: locks.LockRequest) -> Response:
+        reply = await self._service.ask(wanted)
+        lock, outcome = reply.lock, reply.outcome
+        self._metrics.requests.labels("json", wanted.operation.value, outcome.value).inc()
+        looked_at = wanted.operation is Operation.LOOK and outcome is LockOutcome.HELD
+        told = Told(
+            outcome=outcome.value,
+            lock=lock.name,
+            owner=lock.owner,
+            token=lock.token,
+            epoch=lock.epoch,
+            lineage=lock.lineage,
+            expires_in_ms=self._service.left_ms(reply),
+            wait_ms=reply.wait_ms,
+            message=f"{lock.owner} holds it" if looked_at else MESSAGES[outcome],
+        )
+        status = 200 if wanted.operation is Operation.LOOK else STATUS[outcome]
+        if status == 503:
+            return json_response(Unserved(error=outcome.value, **msgspec.structs.asdict(told)), status)
+        headers = {"Retry-After": str(-(-reply.wait_ms // 1000))} if status == 409 and reply.wait_ms else None
+        return json_response(told, status, headers)
+
+    def _check_ttl(self, operation: Operation, ttl_ms: int) -> None:
+        if operation in (Operation.ACQUIRE, Operation.RENEW):
+            low, high = self._configuration.ttl_min_ms, self._configuration.ttl_max_ms
+            if not low <= ttl_ms <= high:
+                raise HttpRefusal(400, "bad-ttl", f"ttl_ms is {ttl_ms}: from {low} to {high} is served here")
+
+    async def _decoded(self, request: Request, kind: type[_T]) -> _T:
+        try:
+            return decode_json(await self._body(request), kind)
+        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+            raise HttpRefusal(400, "bad-request", f"the body is not what it should be: {error}") from None
+
+    async def _body(self, request: Request) -> bytes:
+        length = request.headers.get("content-length", "")
+        if length.isdigit() and int(length[:10]) > BODY_BYTES_MAX:
+            raise HttpRefusal(413, "too-large", f"a body has up to {BODY_BYTES_MAX} bytes")
+        body = bytearray()
+        try:
+            async with asyncio.timeout(BODY_SECONDS_MAX):
+                async for part in request.stream():
+                    body += part
+                    if len(body) > BODY_BYTES_MAX:
+                        raise HttpRefusal(413, "too-large", f"a body has up to {BODY_BYTES_MAX} bytes")
+        except TimeoutError:
+            raise HttpRefusal(408, "too-slow", f"the body did not arrive in {BODY_SECONDS_MAX:g} s") from None
+        return bytes(body)
+
+    async def _page_of_metrics(self, request: Request) -> Response:
+        self._service.update_gauges()
+        return Response(self._metrics.page(), media_type=metrics.CONTENT_TYPE)
+
+    async def _health(self, request: Request) -> Response:
+        if self._service.failed.done():
+            return json_response({"status": "failed", "message": str(self._service.failed.result())}, 503)
+        return json_response({"status": "ok", "settling_ms": self._service.settling_ms()})
+
+    async def _openapi(self, request: Request) -> Response:
+        return json_response(openapi.description(self._configuration))
+
+    async def _docs(self, request: Request) -> Response:
+        return Response(openapi.page(self._configuration), media_type="text/html; charset=utf-8")
+
+
+async def _http_error(request: Request, error: Exception) -> Response:
+    assert isinstance(error, HTTPException)
+    named = {404: ("not-found", "there is nothing here: see /docs"), 405: ("method-not-allowed", "see /docs")}
+    code, message = named.get(error.status_code, ("error", error.detail))
+    headers = {"Allow": allowed(request)} if error.status_code == 405 else dict(error.headers or {})
+    return json_response(Mistaken(error=code, message=message), error.status_code, headers)
+
+
+HANDLERS = {HTTPException: _http_error}
+
+
+# The plain interface over HTTP: `GET /lock`, `/unlock`, `/updatelock`, text answers, clients known by their address.
+# `?client=NAME` says who asks where several share an address; `?lock=NAME` another lock than `default`.
+
+
+LOCK_DEFAULT = "default"
+
+
+def plain_application(plain: Plain, service: LockService, metrics: Metrics) -> Starlette:
+    rates = Rates()
+
+    def endpoint(wish: Wish) -> Callable[[Request], Awaitable[PlainTextResponse]]:
+        async def answer(request: Request) -> PlainTextResponse:
+            address = request.client.host if request.client else ""
+            client, why = None, ""
+            try:
+                client = plain_client(plain.clients, address, request.query_params.get("client", ""))
+            except AccessDenied as refused:
+                why = str(refused)
+            if not rates.allows(
+                f"client {client.name}" if client else network_of(address), plain.rate_per_s, clock.now()
+            ):
+                metrics.refused.labels("plain", "too-many-requests").inc()
+                return PlainTextResponse("too many requests", 429, {"Retry-After": "1"})
+            if client is None:
+                metrics.refused.labels("plain", "forbidden").inc()
+                return PlainTextResponse(f"not allowed: {why}", 403)
+            greet(request.scope, client.name)
+            name = request.query_params.get("lock", LOCK_DEFAULT)
+            if not NAME.fullmatch(name):
+                metrics.refused.labels("plain", "bad-name").inc()
+                return PlainTextResponse("a lock's name has up to 64 letters, digits, and . _ -", 400)
+            try:
+                word = await service.ask_plain(name, wish, client.name)
+            except Unavailable as error:
+                metrics.refused.labels("plain", "unavailable").inc()
+                return PlainTextResponse(str(error), 503, {"Retry-After": "1"})
+            metrics.requests.labels("plain", wish.value, "done" if word.status == 200 else "refused").inc()
+            return PlainTextResponse(word.text, word.status)
+
+        return answer
+
+    routes = [Route(f"/{wish.value}", endpoint(wish), methods=["GET", "POST"]) for wish in Wish]
+    return Starlette(routes=listed_routes(PLAIN_LOCK_SERVICE, Role.AUTHENTICATED, routes))

@@ -1,0 +1,361 @@
+"""Locks in etcd 3, through its JSON gateway: durable when a majority of its members has them.
+
+Whoever starts puts its run's name under `PREFIX/instance`. Each write puts `PREFIX/token`, and is made only if that name is still there
+and the token as the last write has left it. So a second service that starts ends the first; an etcd that is put back from a backup ends
+the service, and is known by its mark (`store.Mark`) at the next start; and what an endpoint does not answer may be asked again at the
+next one: carried out twice, or late, it changes nothing.
+
+etcd keeps every former value until it is told to forget it ("compaction"), and takes no more writes when its quota is full. So `tend` has
+it forget what is older than the last `tend`, as Kubernetes does, and tells when the quota comes near.
+"""
+
+from __future__ import annotations
+
+import base64
+import http.client
+import time
+from pathlib import Path
+from typing import Any
+from urllib.parse import urlsplit
+
+import msgspec
+
+from quorate.core.locks import Lock
+from quorate.host.arbiters import tls
+from quorate.model.files.saved_text import NotText, secret_in
+from quorate.model.untrusted import decode_json
+
+from .config import Etcd
+from .store import Batch, Contents, RunMark, StoreError
+
+# Requests to etcd 3 through its JSON gateway: which endpoint is asked, as which user, and what its refusals mean.
+# The endpoint in use is asked until it fails, then the next. With a user, etcd wants a token for each request; it forgets tokens (after
+# five idle minutes, or when users change), so a refused one is renewed once.
+
+
+ANSWER_BYTES_MAX = 64 << 20
+PASSWORD_BYTES_MAX = 4096
+_FORGOTTEN = ("invalid auth token", "revision of auth store is old")
+_REMEDIES = {
+    "database space exceeded": "run `etcdctl compact`, `etcdctl defrag` and `etcdctl alarm disarm` there, or raise its quota",
+    "user name is empty": "it wants a user: set user and password_file in [etcd]",
+    "authentication failed": "correct user and password_file in [etcd]",
+    "authentication is not enabled": "remove user from [etcd], or run `etcdctl auth enable`",
+    "permission denied": "give the user a role that may read and write the prefix",
+}
+
+
+class _Refusal(Exception):
+    """etcd has answered, and not done it. The text is etcd's, with what to do."""
+
+    def __init__(self, status: int, message: str) -> None:
+        remedy = next((each for words, each in _REMEDIES.items() if words in message), "")
+        super().__init__(f"{status}: {message}" + (f"; {remedy}" if remedy else ""))
+        self.message = message
+
+
+def _message(data: bytes) -> str:
+    """The gateway's `message` or `error`, else the beginning of what came."""
+    try:
+        found = decode_json(data, dict[str, Any])
+        text = str(found.get("message") or found.get("error") or "")
+    except msgspec.DecodeError:
+        text = ""
+    return (text or data.decode(errors="replace").strip())[:200]
+
+
+def _password(path: str) -> str:
+    """The password for etcd. It is read for each log-in, so that a new one counts without a restart. Raises `StoreError`."""
+    try:
+        with open(path, "rb") as file:
+            data = file.read(PASSWORD_BYTES_MAX + 1)
+        found = secret_in(data)
+    except (OSError, NotText) as error:
+        why = getattr(error, "strerror", None) or "is no text"
+        raise StoreError(
+            f"etcd: password_file {path}: cannot be read: {why}; correct its place or its rights", is_final=True
+        ) from None
+    if not found or len(data) > PASSWORD_BYTES_MAX:
+        raise StoreError(f"etcd: password_file {path}: holds no password; write it there as one line", is_final=True)
+    return found
+
+
+class _Gateway:
+    def __init__(self, etcd: Etcd) -> None:
+        """Prepare the connection to etcd. Raises `tls.TlsError` and `StoreError`."""
+        self._etcd = etcd
+        self._context = None
+        if any(endpoint.startswith("https:") for endpoint in etcd.endpoints):
+            self._context = tls.client_context(etcd.authority)
+            if etcd.certificate:
+                try:
+                    self._context.load_cert_chain(etcd.certificate, etcd.key or None, password=lambda: "")
+                except OSError as error:
+                    raise tls.TlsError(f"certificate {etcd.certificate}: cannot be used: {error}; see [etcd]") from None
+        if etcd.user:
+            _password(etcd.password_file)
+        self._connection: http.client.HTTPConnection | None = None
+        self._turn = 0  # the endpoint in use
+        self._token = ""
+
+    @property
+    def endpoint(self) -> str:
+        return self._etcd.endpoints[self._turn % len(self._etcd.endpoints)]
+
+    def call(self, path: str, body: dict[str, Any]) -> dict[str, Any]:
+        """Call etcd at the endpoint in use, or at the next that answers. Raises `StoreError`."""
+        refused = []
+        for _ in range(len(self._etcd.endpoints) + (self._connection is not None)):
+            try:
+                return self._authorized(path, body)
+            except _Refusal as error:
+                refused.append(f"{self.endpoint}: {error}")
+            except (OSError, http.client.HTTPException, msgspec.DecodeError) as error:
+                refused.append(tls.sentence(error, self.endpoint, authority="authority in [etcd]"))
+            self.close()
+            self._turn += 1
+        raise StoreError(f"etcd: {'; '.join(dict.fromkeys(refused))}", is_final=True)
+
+    def call_once(self, path: str, body: dict[str, Any]) -> dict[str, Any]:
+        """Call etcd at the endpoint in use only. Raises `_Refusal`, and `OSError` when it does not answer as it should."""
+        try:
+            return self._authorized(path, body)
+        except (http.client.HTTPException, msgspec.DecodeError) as error:
+            self.close()
+            raise OSError(f"no proper answer ({type(error).__name__})") from None
+        except StoreError as error:
+            raise OSError(str(error)) from None
+        except OSError:
+            self.close()
+            raise
+
+    def _authorized(self, path: str, body: dict[str, Any]) -> dict[str, Any]:
+        if not self._etcd.user:
+            return self._ask(path, body)
+        is_new = not self._token
+        if is_new:
+            self._log_in()
+        try:
+            return self._ask(path, body)
+        except _Refusal as error:
+            if is_new or not any(words in error.message for words in _FORGOTTEN):
+                raise
+        self._log_in()
+        return self._ask(path, body)
+
+    def _log_in(self) -> None:
+        self._token = ""
+        given = {"name": self._etcd.user, "password": _password(self._etcd.password_file)}
+        self._token = str(self._ask("/v3/auth/authenticate", given).get("token", ""))
+
+    def _ask(self, path: str, body: dict[str, Any]) -> dict[str, Any]:
+        self._connection = self._connection or self._connect(self.endpoint)
+        headers = {"Content-Type": "application/json"} | ({"Authorization": self._token} if self._token else {})
+        self._connection.request("POST", path, msgspec.json.encode(body), headers)
+        answer = self._connection.getresponse()
+        data = answer.read(ANSWER_BYTES_MAX)
+        if answer.status != 200:
+            raise _Refusal(answer.status, _message(data))
+        found: dict[str, Any] = decode_json(data, dict)
+        return found
+
+    def _connect(self, endpoint: str) -> http.client.HTTPConnection:
+        parts = urlsplit(endpoint)
+        host, port, seconds = parts.hostname or "", parts.port or 2379, self._etcd.timeout_ms / 1000
+        if parts.scheme == "https":
+            return http.client.HTTPSConnection(host, port, timeout=seconds, context=self._context)
+        return http.client.HTTPConnection(host, port, timeout=seconds)
+
+    def close(self) -> None:
+        if self._connection is not None:
+            self._connection.close()
+            self._connection = None
+
+
+OPERATIONS_MAX = 100  # etcd takes 128 in one transaction
+QUOTA_BYTES_DEFAULT = 2 << 30  # etcd's; before 3.6 it does not say which it has
+_LEVELS = (95, 90, 80)  # per cent of the quota; each is told once
+
+
+class _Row(msgspec.Struct, frozen=True, kw_only=True):
+    name: str
+    owner: str
+    token: int
+    lease_ms: int
+    epoch: int
+    lineage: int
+
+    def lock(self) -> Lock:
+        return Lock(
+            name=self.name,
+            owner=self.owner,
+            token=self.token,
+            lease_ms=self.lease_ms,
+            epoch=self.epoch,
+            lineage=self.lineage,
+        )
+
+
+def _b64(text: str | bytes) -> str:
+    return base64.b64encode(text.encode() if isinstance(text, str) else text).decode()
+
+
+def _row(lock: Lock) -> bytes:
+    """A lock as etcd stores it; empty for one that is forgotten."""
+    if not lock.owner:
+        return b""
+    return msgspec.json.encode(
+        _Row(
+            name=lock.name,
+            owner=lock.owner,
+            token=lock.token,
+            lease_ms=lock.lease_ms,
+            epoch=lock.epoch,
+            lineage=lock.lineage,
+        )
+    )
+
+
+class EtcdStore:
+    def __init__(self, etcd: Etcd, *, run_directory: Path | None = None) -> None:
+        """Prepare a store in etcd. `run_directory`: for `RunMark`. Raises `StoreError` and `tls.TlsError`."""
+        self._etcd = etcd
+        self._prefix = etcd.prefix.rstrip("/") + "/"
+        self._mark = RunMark(run_directory)
+        self._revision = 0  # etcd's, at the last write
+        self._gateway = _Gateway(etcd)
+        self._call = self._gateway.call
+        self._tended = 0  # the revision at the last `tend`
+
+    def load(self) -> Contents:
+        former, revision = self._read("instance").get("instance", (b"", 0))
+        unchanged = {"key": self._key("instance"), "target": "MOD", "mod_revision": str(revision)}
+        take = self._put("instance", self._mark.run.encode())
+        self._call("/v3/kv/txn", {"compare": [unchanged], "success": [take], "failure": []})
+        entries = self._read("", to=self._prefix[:-1] + chr(ord("/") + 1))
+        if entries.get("instance", (b"", 0))[0] != self._mark.run.encode():
+            raise StoreError(f"etcd: another service starts on {self._prefix} at this moment", is_final=True)
+        found: dict[str, list[Lock]] = {"lock": [], "plain": []}
+        try:
+            for key, (value, _) in entries.items():
+                space, _, name = key.partition("/")
+                if space in found and name:
+                    found[space].append(decode_json(value, _Row).lock())
+            token, self._revision = entries.get("token", (b"0", 0))
+            last_token = max(int(token), time.time_ns() // 1_000_000)
+        except (ValueError, msgspec.DecodeError) as error:
+            raise StoreError(
+                f"etcd: what is under {self._prefix} is not what this service wrote ({error}); remove it or choose another prefix",
+                is_final=True,
+            ) from None
+        is_settled = entries.get("unsettled", (b"", 0))[0] == b"0" and self._mark.fits(former.decode(), self._revision)
+        self._write({"unsettled": b"0" if is_settled else b"1"}, last_token)
+        self._mark.write(self._revision)
+        return Contents(
+            locks=tuple(found["lock"]), plain_locks=tuple(found["plain"]), last_token=last_token, is_new=not is_settled
+        )
+
+    def write(self, batch: Batch) -> None:
+        puts = {f"lock/{lock.name}": _row(lock) for lock in batch.locks}
+        puts |= {f"plain/{lock.name}": _row(lock) for lock in batch.plain_locks}
+        if batch.is_settled:
+            puts["unsettled"] = b"0"
+        names = list(puts)
+        for begin in range(0, len(names), OPERATIONS_MAX):
+            self._write({name: puts[name] for name in names[begin : begin + OPERATIONS_MAX]}, batch.last_token)
+        self._mark.write(self._revision)
+
+    def _write(self, puts: dict[str, bytes], last_token: int) -> None:
+        """Write values in one transaction, if nobody else has written. Raises `StoreError`."""
+        run = self._mark.run.encode()
+        compare = [
+            {"key": self._key("instance"), "target": "VALUE", "value": _b64(run)},
+            {"key": self._key("token"), "target": "MOD", "mod_revision": str(self._revision)},
+        ]
+        success = [self._put(name, value) for name, value in {**puts, "token": str(last_token).encode()}.items()]
+        look = [{"request_range": {"key": self._key(name)}} for name in ("instance", "token")]
+        answer = self._call("/v3/kv/txn", {"compare": compare, "success": success, "failure": look})
+        if answer.get("succeeded"):
+            self._revision = int(answer["header"]["revision"])
+            return
+        instance, token = (self._entries(each["response_range"]) for each in answer["responses"])
+        holder, taken_at = instance.get("instance", (b"", 0))
+        _, written_at = token.get("token", (b"", 0))
+        if holder == run and written_at > self._revision:
+            self._revision = written_at  # it was carried out when it was asked first
+        elif holder != run and taken_at > self._revision:
+            raise StoreError(
+                f"etcd: another service has started on {self._prefix}; this one ends, and is not to be started again: one service "
+                "for each prefix",
+                is_final=True,
+                is_taken=True,
+            )
+        else:
+            raise StoreError(
+                f"etcd: an old state of {self._prefix} was put back; the service ends, and reads it anew when started",
+                is_final=True,
+            )
+
+    def _key(self, name: str) -> str:
+        return _b64(self._prefix + name)
+
+    def _put(self, name: str, value: bytes) -> dict[str, Any]:
+        if not value:
+            return {"request_delete_range": {"key": self._key(name)}}
+        return {"request_put": {"key": self._key(name), "value": _b64(value)}}
+
+    def _read(self, name: str, to: str = "") -> dict[str, tuple[bytes, int]]:
+        """One key, or all from there `to` another. Raises `StoreError`."""
+        return self._entries(self._call("/v3/kv/range", {"key": self._key(name), "range_end": _b64(to)}))
+
+    def _entries(self, found: dict[str, Any]) -> dict[str, tuple[bytes, int]]:
+        """Values by name, each with the revision in which it was written."""
+        return {
+            base64.b64decode(entry["key"]).decode().removeprefix(self._prefix): (
+                base64.b64decode(entry.get("value", "")),
+                int(entry["mod_revision"]),
+            )
+            for entry in found.get("kvs", ())
+        }
+
+    def tend(self) -> tuple[str, ...]:
+        """Compact etcd, and look how full it is. Never fails: what it could not do is in what it tells, and the locks do not depend on
+        it."""
+        found = []
+        if self._etcd.compact and self._tended and self._revision > self._tended:
+            found.append(self._compact(self._tended))
+        self._tended = self._revision
+        found.append(self._fullness())
+        return tuple(text for text in found if text)
+
+    def _compact(self, revision: int) -> str:
+        try:
+            self._gateway.call_once("/v3/kv/compaction", {"revision": str(revision)})
+        except _Refusal as error:
+            if "has been compacted" in error.message:  # by another, or by etcd itself
+                return ""
+            return (
+                f"etcd: does not forget old values for this service ({error.message}), so it fills up; start it with "
+                "--auto-compaction-retention=1h, or give the service's user the role root"
+            )
+        except OSError as error:
+            return f"etcd: {self._gateway.endpoint}: did not forget old values: {error}; it is asked again"
+        return ""
+
+    def _fullness(self) -> str:
+        endpoint = self._gateway.endpoint
+        try:
+            status = self._gateway.call_once("/v3/maintenance/status", {})
+            size, quota = int(status.get("dbSize", 0)), int(status.get("dbSizeQuota", 0)) or QUOTA_BYTES_DEFAULT
+        except (_Refusal, OSError, TypeError, ValueError) as error:
+            return f"etcd: {endpoint}: does not tell its size: {error}; watch it by other means"
+        level = next((each for each in _LEVELS if size * 100 >= each * quota), 0)
+        if not level:
+            return ""
+        return (
+            f"etcd: {endpoint}: its database has reached {level} % of its quota ({quota >> 20} MiB); when it is full, no lock is "
+            "granted or renewed. Run `etcdctl defrag` there, or raise --quota-backend-bytes"
+        )
+
+    def close(self) -> None:
+        self._gateway.close()

@@ -1,0 +1,192 @@
+"""What the JSON interface takes and answers, and its description: as OpenAPI 3.1, and as a page for people that loads nothing from
+elsewhere."""
+
+from __future__ import annotations
+
+import html
+import json
+from typing import Annotated, Any, Literal
+
+import msgspec
+
+from quorate.core.locks import LockOutcome
+
+from .config import ArbiterConfig
+
+# What the JSON interface takes and answers.
+
+
+SMALL = msgspec.Meta(ge=0, le=2**53 - 1)  # what every JSON reader keeps whole
+
+STATUS = {
+    LockOutcome.GRANTED: 200,
+    LockOutcome.RELEASED: 200,
+    LockOutcome.FREE: 200,
+    LockOutcome.HELD: 409,
+    LockOutcome.LOST: 409,
+    LockOutcome.STALE: 409,
+    LockOutcome.SETTLING: 409,
+    LockOutcome.FULL: 503,
+}
+MESSAGES = {
+    LockOutcome.GRANTED: "granted: it counts from the moment in which you asked",
+    LockOutcome.RELEASED: "released",
+    LockOutcome.FREE: "nobody holds it",
+    LockOutcome.HELD: "another holds it",
+    LockOutcome.LOST: "this token's lease is no longer yours: acquire anew",
+    LockOutcome.STALE: "a newer configuration of the cluster has been here",
+    LockOutcome.SETTLING: "the service has restarted and waits until every lease that may be out has run out",
+    LockOutcome.FULL: "no room for another lock: raise locks_max",
+}
+
+
+class Ask(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """The body. `owner`: default the client's name. `ttl_ms`: to acquire and renew. `token`: to renew and release; to acquire, of the
+    lease that you still have by your own clock, if there is one."""
+
+    operation: Literal["acquire", "renew", "release", "look"]
+    owner: Annotated[str, msgspec.Meta(max_length=64)] = ""
+    ttl_ms: Annotated[int, SMALL] = 0
+    token: Annotated[int, SMALL] = 0
+    epoch: Annotated[int, SMALL] = 0
+    lineage: Annotated[int, SMALL] = 0
+
+
+class Told(msgspec.Struct, frozen=True, kw_only=True):
+    """The answer. `owner`, `token`, `epoch`, `lineage`: as recorded. `expires_in_ms`: of the lease that is out.
+    `wait_ms`: after what time asking again may help; 0: unknown."""
+
+    outcome: str
+    lock: str
+    owner: str
+    token: int
+    expires_in_ms: int
+    epoch: int
+    lineage: int
+    wait_ms: int
+    message: str
+
+
+class Mistaken(msgspec.Struct, frozen=True, kw_only=True):
+    error: str
+    message: str
+
+
+class Unserved(Mistaken, frozen=True, kw_only=True):
+    """The service cannot do it at present. Where there is no room for another lock, it has all fields of `Told` too."""
+
+    outcome: str | msgspec.UnsetType = msgspec.UNSET
+    lock: str | msgspec.UnsetType = msgspec.UNSET
+    owner: str | msgspec.UnsetType = msgspec.UNSET
+    token: int | msgspec.UnsetType = msgspec.UNSET
+    expires_in_ms: int | msgspec.UnsetType = msgspec.UNSET
+    epoch: int | msgspec.UnsetType = msgspec.UNSET
+    lineage: int | msgspec.UnsetType = msgspec.UNSET
+    wait_ms: int | msgspec.UnsetType = msgspec.UNSET
+
+
+REFUSALS = {
+    "400": "bad-name, bad-request, bad-ttl",
+    "401": "unauthorized: no token, or nobody's",
+    "403": "forbidden: another's lock or name",
+    "408": "too-slow",
+    "413": "too-large",
+    "429": "too-many-requests",
+}
+
+
+def description(configuration: ArbiterConfig) -> dict[str, Any]:
+    _, schemas = msgspec.json.schema_components(
+        (Ask, Told, Mistaken, Unserved), ref_template="#/components/schemas/{name}"
+    )
+    body = {"required": True, "content": {"application/json": {"schema": {"$ref": "#/components/schemas/Ask"}}}}
+    name = {
+        "name": "name",
+        "in": "path",
+        "required": True,
+        "schema": {"type": "string", "pattern": "^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$"},
+    }
+    return {
+        "openapi": "3.1.0",
+        "info": {
+            "title": "quorate-arbiter",
+            "version": "1",
+            "description": "Locks with leases and fencing tokens that only grow. A lease counts from the moment in which you "
+            f"asked; ttl_ms from {configuration.ttl_min_ms} to {configuration.ttl_max_ms} is served.",
+        },
+        "security": [{"token": []}],
+        "components": {"securitySchemes": {"token": {"type": "http", "scheme": "bearer"}}, "schemas": schemas},
+        "paths": {
+            "/v1/locks/{name}": {
+                "parameters": [name],
+                "post": {
+                    "summary": "Acquire, renew, release or look at a lock",
+                    "requestBody": body,
+                    "responses": _responses(),
+                },
+                "get": {
+                    "summary": "Look at a lock",
+                    "responses": {"200": _response("The lock as it is", "Told")} | _refusals("401", "403"),
+                },
+            },
+            "/healthz": {
+                "get": {
+                    "summary": "Whether it serves",
+                    "security": [],
+                    "responses": {"200": {"description": "It does"}},
+                }
+            },
+            "/metrics": {
+                "get": {"summary": "Prometheus", "security": [], "responses": {"200": {"description": "Text"}}}
+            },
+        },
+    }
+
+
+def _responses() -> dict[str, Any]:
+    found: dict[str, Any] = {}
+    for status in sorted(set(STATUS.values())):
+        outcomes = [outcome for outcome in LockOutcome if STATUS[outcome] == status]
+        text = "; ".join(f"{outcome.value}: {MESSAGES[outcome]}" for outcome in outcomes)
+        found[str(status)] = _response(text, "Told")
+    return found | _refusals(*REFUSALS, no_room=MESSAGES[LockOutcome.FULL])
+
+
+def _refusals(*codes: str, no_room: str = "") -> dict[str, Any]:
+    """The refusals with these codes, and those that every request can meet."""
+    unserved = "unavailable: ask again after a second" + (f"; full: {no_room}" if no_room else "")
+    return {code: _response(REFUSALS[code], "Mistaken") for code in dict.fromkeys((*codes, "400", "429"))} | {
+        "503": _response(unserved, "Unserved"),
+        "default": _response("Another refusal", "Mistaken"),
+    }
+
+
+def _response(text: str, schema: str) -> dict[str, Any]:
+    return {
+        "description": text,
+        "content": {"application/json": {"schema": {"$ref": f"#/components/schemas/{schema}"}}},
+    }
+
+
+def page(configuration: ArbiterConfig) -> str:
+    described = description(configuration)
+    rows = []
+    for path, methods in described["paths"].items():
+        for method, what in methods.items():
+            if method == "parameters":
+                continue
+            answers = "".join(
+                f"<tr><td>{status}</td><td>{html.escape(each['description'])}</td></tr>"
+                for status, each in what["responses"].items()
+            )
+            rows.append(
+                f"<h2><code>{method.upper()} {html.escape(path)}</code></h2><p>{html.escape(what['summary'])}</p><table>{answers}</table>"
+            )
+    shapes = html.escape(json.dumps(described["components"]["schemas"], indent=2))
+    return (
+        '<!doctype html><html lang="en"><meta charset="utf-8"><title>quorate-arbiter</title>'
+        "<style>body{font:16px sans-serif;max-width:60em;margin:2em auto;padding:0 1em}td{padding:.2em .8em .2em 0;"
+        "vertical-align:top}pre{background:#f4f4f4;padding:1em;overflow:auto}</style>"
+        f"<h1>quorate-arbiter</h1><p>{html.escape(described['info']['description'])}</p>{''.join(rows)}"
+        f'<h2>Values</h2><pre>{shapes}</pre><p><a href="/openapi.json">openapi.json</a></p></html>'
+    )

@@ -1,0 +1,159 @@
+"""The process: listens, serves both interfaces from one loop, ends in order by a signal or because the store has failed."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import signal
+import socket
+import ssl
+import sys
+from collections.abc import Callable, Iterator, Mapping
+from pathlib import Path
+
+from starlette.applications import Starlette
+
+from quorate.host import confinement
+from quorate.host.arbiters import tls
+from quorate.host.log import is_read_by_journal, timestamp
+from quorate.host.web.server import END_SECONDS, Server, make_server
+from quorate.host.web.server import bind as bind
+from quorate.model.confinement import Need
+from quorate.model.harmless import one_line
+
+from . import api
+from .config import ArbiterConfig, Listen
+from .service import LockService, Metrics
+from .store import Store, StoreError, run_directory
+
+# What the lock service and the witness need of their machine, for the trial before they are confined (`host/confinement`).
+
+
+def needs(configuration: ArbiterConfig, run: Path | None) -> Iterator[Need]:
+    """The files and directories that the confined service needs. Certificates and passwords are read again when they are renewed."""
+    files = [configuration.listen.certificate, configuration.listen.key]
+    if configuration.store == "etcd":
+        etcd = configuration.etcd
+        files += [etcd.authority, etcd.certificate, etcd.key, etcd.password_file, "/etc/hosts", "/etc/resolv.conf"]
+    else:
+        yield Need("store", configuration.state_dir)
+    yield from (Need("read", file) for file in files if file)
+    if run is not None:
+        yield Need("store", str(run))
+
+
+EXIT_TAKEN = 108  # Pacemaker's "exists already"; systemd does not start the service again then
+_PRIORITY = {"critical": 2, "error": 3, "warning": 4, "notice": 5, "info": 6}
+
+
+def say(severity: str, text: str) -> None:
+    """One line on standard error, with the priority in front where systemd's journal reads it."""
+    head = f"<{_PRIORITY[severity]}>" if is_read_by_journal() else f"{timestamp()} quorate-arbiter {severity}: "
+    sys.stderr.write(f"{head}{one_line(text)}\n")
+    sys.stderr.flush()
+
+
+def open_store(configuration: ArbiterConfig) -> Store:
+    """Open the store that is configured. Raises `StoreError`."""
+    if configuration.store == "etcd":
+        from .etcd_store import EtcdStore
+
+        return EtcdStore(configuration.etcd, run_directory=run_directory())
+    from .sqlite_store import SqliteStore
+
+    return SqliteStore(Path(configuration.state_dir), run_directory=run_directory())
+
+
+def server_context(listen: Listen) -> ssl.SSLContext | None:
+    """The TLS context of the server; None without a certificate. Raises `tls.TlsError`, one sentence with the file and the remedy."""
+    return tls.server_context(listen.certificate, listen.key) if listen.certificate else None
+
+
+def http_server(application: Starlette, configuration: ArbiterConfig, context: ssl.SSLContext | None) -> Server:
+    files = configuration.listen.certificate, configuration.listen.key
+    return make_server(application, context, files, lambda text: say("error", text))
+
+
+def confine(role: str, configuration: ArbiterConfig) -> None:
+    """Enter the confinement. Called when the sockets and the store are open, and before the first thread."""
+    if told := confinement.enter(role, needs(configuration, run_directory())):
+        say("warning", told)
+
+
+async def serve(
+    configuration: ArbiterConfig,
+    started: Callable[[dict[str, tuple[str, int]]], None] | None = None,
+    *,
+    is_confined: bool = False,
+) -> int:
+    """Serve until SIGTERM or SIGINT (0), or until it must end (1, or `EXIT_TAKEN`). `started`: told the addresses, by interface, once it
+    listens. Raises `StoreError`, `OSError` and `tls.TlsError` when it cannot start."""
+    context = server_context(configuration.listen)
+    most = configuration.connections_max
+    sockets = {"json": bind(configuration.listen.address, configuration.listen.port, most)}
+    try:
+        if configuration.plain is not None:
+            sockets["plain"] = bind(configuration.plain.address, configuration.plain.port, most)
+        metrics = Metrics()
+        store = open_store(configuration)
+        if is_confined:
+            confine("arbiter", configuration)
+        try:
+            service = LockService(store, configuration, metrics)
+        except StoreError:
+            store.close()
+            raise
+        return await _serve(configuration, service, metrics, sockets, context, started)
+    finally:
+        for each in sockets.values():
+            each.close()
+
+
+async def _serve(
+    configuration: ArbiterConfig,
+    service: LockService,
+    metrics: Metrics,
+    sockets: Mapping[str, socket.socket],
+    context: ssl.SSLContext | None,
+    started: Callable[[dict[str, tuple[str, int]]], None] | None,
+) -> int:
+    servers = {
+        "json": http_server(api.Interface(configuration, service, metrics).application(), configuration, context)
+    }
+    if configuration.plain is not None:
+        servers["plain"] = http_server(
+            api.plain_application(configuration.plain, service, metrics), configuration, None
+        )
+    asked_to_end = asyncio.Event()
+    loop = asyncio.get_running_loop()
+    for number in (signal.SIGTERM, signal.SIGINT):
+        loop.add_signal_handler(number, asked_to_end.set)
+    deciding = asyncio.create_task(service.run())
+    tending = asyncio.create_task(service.tend(lambda text: say("warning", text)))
+    serving = [asyncio.create_task(server.serve([sockets[name]])) for name, server in servers.items()]
+    addresses = {name: each.getsockname()[:2] for name, each in sockets.items()}
+    for name, (address, port) in addresses.items():
+        kind = "https" if name == "json" and context else "http"
+        say("info", f"{name}: listening on {kind}://{address}:{port}")
+    if service.settling_ms():
+        say("notice", f"nothing new is granted for {service.settling_ms()} ms: leases from before the start may be out")
+    if started is not None:
+        started(addresses)
+    ending = asyncio.create_task(asked_to_end.wait())
+    done, _ = await asyncio.wait([ending, deciding, *serving], return_when=asyncio.FIRST_COMPLETED)
+    for server in servers.values():
+        server.should_exit = True
+    ending.cancel()
+    await asyncio.wait(serving, timeout=END_SECONDS + 1)
+    for task in (deciding, tending):
+        task.cancel()
+        with contextlib.suppress(asyncio.CancelledError):
+            await task
+    for each in serving:
+        each.cancel()
+    await service.close()
+    if service.failed.done():
+        error = service.failed.result()
+        say("critical", str(error))
+        return EXIT_TAKEN if error.is_taken else 1
+    return 0 if ending in done else 1

@@ -1,0 +1,224 @@
+"""The one queue in which requests are decided and made durable before they are answered.
+
+Whoever asks while a batch is being written waits for the next one; that batch is decided at once, written by one transaction in
+a thread of its own, and only then answered, refusals too: no answer rests on what a crash could undo. A batch that
+cannot be written is undone and answered `Unavailable`; where the disk's contents are in doubt the service ends.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from typing import TypeVar
+
+from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, generate_latest
+
+from quorate.core import locks
+from quorate.core.locks import NS_PER_MS, LockReply, LockRequest, LockTable, PlainAnswer, Wish
+from quorate.host import clock
+
+from .config import ArbiterConfig
+from .store import Batch, Store, StoreError
+
+# What /metrics shows. No label holds what a client can choose.
+
+
+CONTENT_TYPE = (
+    "text/plain; version=0.0.4; charset=utf-8"  # of `generate_latest`; the package has a name for it since 0.23 only
+)
+
+
+class Metrics:
+    def __init__(self) -> None:
+        self.registry = CollectorRegistry()
+        self.requests = Counter(
+            "quorate_arbiter_requests",
+            "Requests by interface, operation and outcome.",
+            ("interface", "operation", "outcome"),
+            registry=self.registry,
+        )
+        self.refused = Counter(
+            "quorate_arbiter_refused",
+            "Requests refused before they were decided, by reason.",
+            ("interface", "reason"),
+            registry=self.registry,
+        )
+        self.batch = Histogram(
+            "quorate_arbiter_batch_requests",
+            "Requests decided and written together.",
+            buckets=(1, 2, 4, 8, 16, 32, 64, 128, 256),
+            registry=self.registry,
+        )
+        self.write_seconds = Histogram(
+            "quorate_arbiter_write_seconds",
+            "From the start of a write until it is durable.",
+            buckets=(0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5),
+            registry=self.registry,
+        )
+        self.write_failures = Counter(
+            "quorate_arbiter_write_failures", "Batches that could not be written.", registry=self.registry
+        )
+        self.locks = Gauge("quorate_arbiter_locks", "Locks by interface.", ("interface",), registry=self.registry)
+        self.leases = Gauge(
+            "quorate_arbiter_leases_out", "Leases that are out, by interface.", ("interface",), registry=self.registry
+        )
+        self.settling = Gauge(
+            "quorate_arbiter_settling_seconds",
+            "Time until new leases are granted after a start; 0: they are.",
+            registry=self.registry,
+        )
+
+    def page(self) -> bytes:
+        return generate_latest(self.registry)
+
+
+QUEUE_MAX = 4_096
+TEND_SECONDS = 300
+T = TypeVar("T")
+
+
+class Unavailable(Exception):
+    """A request was not decided, or decided and not written: nothing was granted. The text is for the client."""
+
+
+class LockService:
+    """Decides requests for locks, and stores the results before it answers. `failed`: set with the reason when the service must end."""
+
+    def __init__(
+        self, store: Store, configuration: ArbiterConfig, metrics: Metrics, *, now: Callable[[], int] = clock.now
+    ) -> None:
+        """Reads the store. Raises `StoreError`."""
+        contents = store.load()
+        at = now()
+        plain_ms = configuration.plain.lease_ms if configuration.plain else locks.LEASE_MS_DEFAULT
+        self._store = store
+        self._now = now
+        self._plain_ms = plain_ms
+        self._metrics = metrics
+        lock_max = configuration.locks_max
+        self.table = LockTable(
+            locks=contents.locks,
+            last_token=contents.last_token,
+            now=at,
+            locks_max=lock_max,
+            settle_ms=configuration.ttl_max_ms if contents.is_new else 0,
+        )
+        self.plain_table = LockTable(
+            locks=contents.plain_locks,
+            last_token=contents.last_token,
+            now=at,
+            locks_max=lock_max,
+            settle_ms=plain_ms if contents.is_new and configuration.plain else 0,
+        )
+        self._unsettled = contents.is_new
+        self._pending: list[Callable[[], Callable[[StoreError | None], None]]] = []
+        self._wake = asyncio.Event()
+        self._thread = ThreadPoolExecutor(1, "store")
+        self.failed: asyncio.Future[StoreError] = asyncio.get_running_loop().create_future()
+
+    async def ask(self, request: LockRequest) -> LockReply:
+        """Decide a request, and return when the result is durable. Raises `Unavailable`."""
+        return await self._enqueue(lambda: self.table.handle(request, self._now()))
+
+    async def ask_plain(self, name: str, wish: Wish, client: str) -> PlainAnswer:
+        """Decide a request of the plain interface, and return when the result is durable. Raises `Unavailable`."""
+        return await self._enqueue(
+            lambda: locks.handle_plain(self.plain_table, name, wish, client, self._plain_ms, self._now())
+        )
+
+    def left_ms(self, reply: LockReply) -> int:
+        return max(0, (reply.lock.expires_at - self._now()) // NS_PER_MS) if reply.lock.lease_ms else 0
+
+    def settling_ms(self) -> int:
+        end = max(self.table.settled_at, self.plain_table.settled_at)
+        return max(0, -(-(end - self._now()) // NS_PER_MS))
+
+    def update_gauges(self) -> None:
+        for interface, table in (("json", self.table), ("plain", self.plain_table)):
+            self._metrics.locks.labels(interface).set(len(table))
+            self._metrics.leases.labels(interface).set(table.out(self._now()))
+        self._metrics.settling.set(self.settling_ms() / 1000)
+
+    async def _enqueue(self, step: Callable[[], T]) -> T:
+        if self.failed.done():
+            raise Unavailable(str(self.failed.result()))
+        if len(self._pending) >= QUEUE_MAX:
+            raise Unavailable("too many requests are waiting for the disk")
+        waiter: asyncio.Future[T] = asyncio.get_running_loop().create_future()
+
+        def decided() -> Callable[[StoreError | None], None]:
+            answer = step()
+
+            def finish(error: StoreError | None) -> None:
+                if waiter.done():  # who asked has gone away
+                    return
+                if error is None:
+                    waiter.set_result(answer)
+                else:
+                    waiter.set_exception(Unavailable("the answer could not be made durable: nothing was granted"))
+
+            return finish
+
+        self._pending.append(decided)
+        self._wake.set()
+        return await waiter
+
+    async def run(self) -> None:
+        """Work off the requests until cancelled, or until the store has failed for good."""
+        while not self.failed.done():
+            await self._wake.wait()
+            self._wake.clear()
+            if self._pending:
+                await self._batch()
+
+    async def _batch(self) -> None:
+        pending, self._pending = self._pending, []
+        finish = [decide() for decide in pending]
+        error = await self._write()
+        self._metrics.batch.observe(len(finish))
+        for each in finish:
+            each(error)
+        if error is not None and error.is_final and not self.failed.done():
+            self.failed.set_result(error)
+            rest, self._pending = self._pending, []
+            for decide in rest:
+                decide()(error)
+
+    async def _write(self) -> StoreError | None:
+        before, plain_before = self.table.take_changes(), self.plain_table.take_changes()
+        if not before and not plain_before:
+            return None
+        now = self._now()
+        is_settled = self._unsettled and self.settling_ms() == 0
+        batch = Batch(
+            locks=[self.table.lock(lock.name) for lock in before],
+            plain_locks=[self.plain_table.lock(lock.name) for lock in plain_before],
+            last_token=max(self.table.last_token, self.plain_table.last_token),
+            is_settled=is_settled,
+        )
+        try:
+            await asyncio.get_running_loop().run_in_executor(self._thread, self._store.write, batch)
+        except StoreError as error:
+            self._metrics.write_failures.inc()
+            self.table.undo(before)
+            self.plain_table.undo(plain_before)
+            return error
+        self._unsettled = self._unsettled and not is_settled
+        self._metrics.write_seconds.observe((self._now() - now) / 1e9)
+        return None
+
+    async def tend(self, say: Callable[[str], None]) -> None:
+        """Tend the store until cancelled. What threatens the store is said when it begins, and again when it has been fine in between."""
+        told: tuple[str, ...] = ()
+        while True:
+            found = await asyncio.get_running_loop().run_in_executor(self._thread, self._store.tend)
+            for text in found:
+                if text not in told:
+                    say(text)
+            told = found
+            await asyncio.sleep(TEND_SECONDS)
+
+    async def close(self) -> None:
+        await asyncio.get_running_loop().run_in_executor(self._thread, self._store.close)
+        self._thread.shutdown()

@@ -1,0 +1,168 @@
+"""Locks in one SQLite file: write-ahead log, a sync for each batch, one process at a time.
+
+At each start tokens go on from the wall clock's milliseconds at least: neither a lost file nor one that was put back from a backup
+makes them go back. Such an old file is known by its mark (`store.Mark`): the run of the service that wrote it, and how many batches. It
+counts as new, as every file does after a boot, and nothing is granted until the longest lease may have run out.
+"""
+
+from __future__ import annotations
+
+import os
+import sqlite3
+import time
+from pathlib import Path
+
+from quorate.base import atomic_file, directories
+from quorate.core.locks import Lock
+from quorate.host import clock
+
+from .store import Batch, Contents, RunMark, StoreError
+
+FILE = "locks.sqlite"
+VERSION = 1
+ROOM_BYTES = 64 << 20  # less free room is told
+_SCHEMA = """
+CREATE TABLE IF NOT EXISTS lock (
+    space TEXT NOT NULL, name TEXT NOT NULL, owner TEXT NOT NULL, token INTEGER NOT NULL, lease_ms INTEGER NOT NULL,
+    epoch INTEGER NOT NULL, lineage INTEGER NOT NULL, PRIMARY KEY (space, name)) WITHOUT ROWID;
+CREATE TABLE IF NOT EXISTS counter (name TEXT PRIMARY KEY, value NOT NULL) WITHOUT ROWID;
+"""
+_WRITE = "INSERT OR REPLACE INTO lock VALUES (?, ?, ?, ?, ?, ?, ?)"
+_LOCKS, _PLAIN = "locks", "plain"
+
+
+class SqliteStore:
+    def __init__(self, directory: Path, *, is_first: bool = False, run_directory: Path | None = None) -> None:
+        """Open the store's file. `is_first`: the file is made for a service that has never run, so that nothing can be out if it runs in
+        this boot. `run_directory`: for `RunMark`. Raises `StoreError` with the remedy when the file cannot be used."""
+        self._path = directory / FILE
+        try:
+            directories.make(directory, 0o750)
+        except OSError as error:
+            raise StoreError(
+                f"{directory}: cannot be made: {error.strerror}; choose another state_dir", is_final=True
+            ) from None
+        if not os.access(directory, os.W_OK | os.X_OK):
+            raise StoreError(f"{directory}: cannot be written; give it to the service's user", is_final=True)
+        self._is_first = is_first
+        self._mark = RunMark(run_directory)
+        self._batches = 0
+        try:
+            self._connection = sqlite3.connect(self._path, isolation_level=None, check_same_thread=False, timeout=1)
+            self._open()
+        except sqlite3.Error as error:
+            raise self._unusable(error) from None
+
+    def _open(self) -> None:
+        run = self._connection.execute
+        run("PRAGMA locking_mode = EXCLUSIVE")
+        if run("PRAGMA journal_mode = WAL").fetchone()[0] != "wal":
+            raise StoreError(
+                f"{self._path}: this file system cannot hold a write-ahead log; choose another state_dir", is_final=True
+            )
+        run("PRAGMA synchronous = FULL")
+        version = run("PRAGMA user_version").fetchone()[0]
+        if version > VERSION:
+            raise StoreError(
+                f"{self._path}: was written by a newer version ({version}); install that one", is_final=True
+            )
+        verdict = run("PRAGMA quick_check(1)").fetchone()[0]
+        if verdict != "ok":
+            raise StoreError(self._damaged(verdict), is_final=True)
+        run("BEGIN EXCLUSIVE")  # from here on the file is this process's
+        for statement in _SCHEMA.split(";"):
+            run(statement)
+        run(f"PRAGMA user_version = {VERSION}")
+        known = dict(run("SELECT name, value FROM counter").fetchall())
+        self._batches = known.get("batches", 0)
+        is_made = self._is_first and not known
+        is_settled = is_made or known.get("unsettled") == 0 and self._mark.fits(known.get("run", ""), self._batches)
+        counters = {
+            "token": max(known.get("token", 0), time.time_ns() // 1_000_000),
+            "unsettled": int(not is_settled),
+            "run": clock.boot_id() if is_made else self._mark.run,
+            "batches": self._batches,
+        }
+        self._connection.executemany("INSERT OR REPLACE INTO counter VALUES (?, ?)", counters.items())
+        run("COMMIT")
+        atomic_file.sync_directory(self._path.parent)
+        if not is_made:
+            self._mark.write(self._batches)
+
+    def _damaged(self, what: str) -> str:
+        return (
+            f"{self._path}: is damaged ({what}); move it away and start again: a new one is made, and nothing is granted "
+            "until the longest lease may have run out"
+        )
+
+    def _unusable(self, error: sqlite3.Error) -> StoreError:
+        name = getattr(error, "sqlite_errorname", "")
+        if name in ("SQLITE_BUSY", "SQLITE_LOCKED"):
+            return StoreError(f"{self._path}: another process uses it; only one service may run on it", is_final=True)
+        if name.startswith(("SQLITE_CORRUPT", "SQLITE_NOTADB")):
+            return StoreError(self._damaged(str(error)), is_final=True)
+        return StoreError(f"{self._path}: cannot be used: {error} ({name})", is_final=True)
+
+    def load(self) -> Contents:
+        try:
+            rows = self._connection.execute(
+                "SELECT space, name, owner, token, lease_ms, epoch, lineage FROM lock"
+            ).fetchall()
+            counters = dict(self._connection.execute("SELECT name, value FROM counter").fetchall())
+        except sqlite3.Error as error:
+            raise self._unusable(error) from None
+        found: dict[str, list[Lock]] = {_LOCKS: [], _PLAIN: []}
+        for space, name, owner, held, lease_ms, epoch, lineage in rows:
+            if space in found:
+                found[space].append(
+                    Lock(name=name, owner=owner, token=held, lease_ms=lease_ms, epoch=epoch, lineage=lineage)
+                )
+        return Contents(
+            locks=tuple(found[_LOCKS]),
+            plain_locks=tuple(found[_PLAIN]),
+            last_token=counters["token"],
+            is_new=counters["unsettled"] != 0,
+        )
+
+    def write(self, batch: Batch) -> None:
+        changed = [(_LOCKS, lock) for lock in batch.locks] + [(_PLAIN, lock) for lock in batch.plain_locks]
+        forgotten = [(space, lock.name) for space, lock in changed if not lock.owner]
+        rows = [
+            (space, lock.name, lock.owner, lock.token, lock.lease_ms, lock.epoch, lock.lineage)
+            for space, lock in changed
+            if lock.owner
+        ]
+        self._batches += 1
+        counters = [(batch.last_token, "token"), (self._batches, "batches")]
+        try:
+            self._connection.execute("BEGIN IMMEDIATE")
+            self._connection.executemany("DELETE FROM lock WHERE space = ? AND name = ?", forgotten)
+            self._connection.executemany(_WRITE, rows)
+            self._connection.executemany("UPDATE counter SET value = max(value, ?) WHERE name = ?", counters)
+            if batch.is_settled:
+                self._connection.execute("UPDATE counter SET value = 0 WHERE name = 'unsettled'")
+            self._connection.execute("COMMIT")
+        except sqlite3.Error as error:
+            is_full = getattr(error, "sqlite_errorname", "").startswith("SQLITE_FULL")
+            try:
+                if self._connection.in_transaction:
+                    self._connection.execute("ROLLBACK")
+            except sqlite3.Error:
+                is_full = False  # what is on the disk is not known any more
+            remedy = "make room on the disk" if is_full else "look at the disk; the service ends"
+            raise StoreError(f"{self._path}: cannot be written: {error}; {remedy}", is_final=not is_full) from None
+        self._mark.write(self._batches)
+
+    def tend(self) -> tuple[str, ...]:
+        try:
+            room = os.statvfs(self._path.parent)
+        except OSError:
+            return ()  # the next write tells
+        if room.f_bavail * room.f_frsize >= ROOM_BYTES:
+            return ()
+        return (
+            f"{self._path}: less than {ROOM_BYTES >> 20} MiB are free there; when it is full, no lock is granted. Make room",
+        )
+
+    def close(self) -> None:
+        self._connection.close()

@@ -1,0 +1,173 @@
+"""witness.toml, the settings of the witness. Every mistake names its line, its key and what to do."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import Annotated
+
+import msgspec
+
+from quorate.arbiter_servers.lock_service import config as lock_config
+from quorate.arbiter_servers.lock_service.config import HASH, NAME, Listen, Milliseconds, Rate, TokenClient
+from quorate.model.agents.programs import is_name
+from quorate.model.files import mistakes
+from quorate.model.files import toml as toml_file
+
+CONFIG_FILE_DEFAULT = "/etc/quorate/witness.toml"
+STATE_DIR_DEFAULT = "/var/lib/quorate-witness"
+PORT_DEFAULT = 5482
+CLUSTERS_MAX = 64
+NODES_MAX = 32
+
+
+class Power(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """A fence agent on the witness's machine. `parameters` reach it on standard input only; a value `@/path` is read from that
+    file, so that no password stands here. `action`: what is done to a loser."""
+
+    agent: str
+    action: str = "reboot"
+    parameters: dict[str, str] = {}
+    timeout_ms: Annotated[int, msgspec.Meta(ge=1_000, le=600_000)] = 60_000
+
+
+class ServedNode(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """A node of a cluster that the witness serves. `power`: the devices that feed it; all must confirm."""
+
+    name: str
+    token_sha256: str
+    power: tuple[Power, ...] = ()
+
+
+class ServedCluster(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """A cluster that the witness serves. `cut`: the witness cuts the loser's power by itself; else only when asked for by the side that
+    holds the grant."""
+
+    name: str
+    nodes: tuple[ServedNode, ...]
+    cut: bool = True
+    settle_ms: Annotated[int, msgspec.Meta(ge=0, le=10_000)] = 600
+    silent_ms: Annotated[int, msgspec.Meta(ge=500, le=60_000)] = 3_000
+
+
+class WitnessConfig(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    clusters: tuple[ServedCluster, ...]
+    state_dir: str = STATE_DIR_DEFAULT
+    ttl_max_ms: Milliseconds = 60_000
+    rate_per_s: Rate = 50.0
+    listen: Listen = Listen(port=PORT_DEFAULT)
+
+    def as_lock_service(self) -> lock_config.ArbiterConfig:
+        """What the lock service's machinery needs to know."""
+        clients = tuple(
+            TokenClient(
+                name=client_name(cluster.name, node.name), token_sha256=node.token_sha256, rate_per_s=self.rate_per_s
+            )
+            for cluster in self.clusters
+            for node in cluster.nodes
+        )
+        return lock_config.ArbiterConfig(
+            state_dir=self.state_dir, ttl_max_ms=self.ttl_max_ms, listen=self.listen, clients=clients
+        )
+
+
+def client_name(cluster: str, node: str) -> str:
+    return f"{cluster}/{node}"
+
+
+def parse(data: bytes, source: str) -> WitnessConfig:
+    """Read the text of witness.toml. Raises `SettingsError` with the mistakes that were found."""
+    return toml_file.read(
+        data, source, WitnessConfig, _examine, remedy="`quorate-witness example` prints a file to begin with"
+    )
+
+
+def _examine(configuration: WitnessConfig) -> Iterator[toml_file.Finding]:
+    if not configuration.state_dir.startswith("/"):
+        yield ("state_dir",), f"{configuration.state_dir!r} is not an absolute path", "begin it with /"
+    yield from lock_config.examine_listen(configuration.listen)
+    if not 1 <= len(configuration.clusters) <= CLUSTERS_MAX:
+        yield ("clusters",), f"{len(configuration.clusters)} clusters", f"list 1 to {CLUSTERS_MAX} under [[clusters]]"
+    names: set[str] = set()
+    hashes: set[str] = set()
+    for number, cluster in enumerate(configuration.clusters):
+        place: mistakes.Path = ("clusters", number)
+        if not NAME.fullmatch(cluster.name):
+            yield (*place, "name"), f"{cluster.name!r} is no name", "use the name in the cluster's quorate.toml"
+        if cluster.name in names:
+            yield (*place, "name"), f"{cluster.name} is there twice", "give each cluster its own name"
+        names.add(cluster.name)
+        yield from _examine_nodes(cluster, place, hashes)
+
+
+def _examine_nodes(cluster: ServedCluster, place: mistakes.Path, hashes: set[str]) -> Iterator[toml_file.Finding]:
+    if not 2 <= len(cluster.nodes) <= NODES_MAX:
+        yield (*place, "nodes"), f"{len(cluster.nodes)} nodes", f"list 2 to {NODES_MAX} under [[clusters.nodes]]"
+    seen: set[str] = set()
+    for number, node in enumerate(cluster.nodes):
+        there: mistakes.Path = (*place, "nodes", number)
+        if not NAME.fullmatch(node.name):
+            yield (*there, "name"), f"{node.name!r} is no name", "use the name in the cluster's quorate.toml"
+        if node.name in seen:
+            yield (*there, "name"), f"{node.name} is there twice", "list each node once"
+        seen.add(node.name)
+        if not HASH.fullmatch(node.token_sha256):
+            yield (
+                (*there, "token_sha256"),
+                "is no SHA-256 in 64 hexadecimal digits",
+                "make one with `quorate-witness token`",
+            )
+        elif node.token_sha256 in hashes:
+            yield (*there, "token_sha256"), "another node has the same token", "make one with `quorate-witness token`"
+        hashes.add(node.token_sha256)
+        for which, power in enumerate(node.power):
+            yield from _examine_power(power, (*there, "power", which))
+
+
+def _examine_power(power: Power, there: mistakes.Path) -> Iterator[toml_file.Finding]:
+    if not is_name("stonith", power.agent):
+        yield (*there, "agent"), f"{power.agent!r} is no fence agent", "write its name, as fence_ipmilan"
+    if power.action not in ("off", "reboot"):
+        yield (*there, "action"), f"{power.action!r} takes no power away", "use off or reboot"
+    for name, value in power.parameters.items():
+        if not re.fullmatch(r"[A-Za-z0-9_-]{1,64}", name) or name in ("action", "option"):
+            yield (*there, "parameters", name), "is no parameter that can be set here", "see the agent's own page"
+        elif any(ord(character) < 32 for character in value) or len(value) > 4096:
+            yield (*there, "parameters", name), "has a line break or is too long", "write it on one line"
+
+
+EXAMPLE = f"""\
+# The third-party witness. `quorate-witness check` explains what is wrong with this file. Mode 0600: it names power switches.
+state_dir = "{STATE_DIR_DEFAULT}"
+
+[listen]
+address = "0.0.0.0"
+port = {PORT_DEFAULT}
+certificate = "/etc/quorate/witness.crt"
+key = "/etc/quorate/witness.key"
+
+[[clusters]]
+name = "pair"                     # as in its quorate.toml
+cut = true                        # cut the loser's power at once; false: only when the winner asks for it
+
+[[clusters.nodes]]
+name = "n1"
+token_sha256 = "{"0" * 63}1"     # `quorate-witness token` makes a token and this hash
+[[clusters.nodes.power]]
+agent = "fence_ipmilan"
+action = "reboot"                 # or "off"
+[clusters.nodes.power.parameters]
+ip = "192.0.2.11"
+username = "admin"
+password = "@/etc/quorate/n1.password"
+
+[[clusters.nodes]]
+name = "n2"
+token_sha256 = "{"0" * 63}2"
+[[clusters.nodes.power]]
+agent = "fence_ipmilan"
+[clusters.nodes.power.parameters]
+ip = "192.0.2.12"
+username = "admin"
+password = "@/etc/quorate/n2.password"
+"""

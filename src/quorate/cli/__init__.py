@@ -1,0 +1,1 @@
+"""The commands `quorate`, `quorate-arbiter` and `quorate-witness`: one module for each subcommand, named after it."""

@@ -1,0 +1,318 @@
+"""`quorate apply FILE`: options, questions, output and exit codes."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator
+from contextlib import closing
+
+import click
+import msgspec
+import tomlkit
+
+from quorate.model.cib import Cib
+from quorate.model.harmless import one_line
+from quorate.model.masked_urls import mask_urls
+from quorate.model.settings import SettingsError
+from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.text import text_of
+from quorate.tools.apply import document, operator_state
+from quorate.tools.apply.document import Document
+from quorate.tools.apply.plan import Applying, Limits, Outage
+from quorate.tools.apply.resources import is_the_clusters
+from quorate.tools.apply.settings import NodeSetup, plan_file, write_file
+from quorate.tools.backends import open_backend
+from quorate.tools.changes.cluster import ChangedCluster
+from quorate.tools.changes.proposal import Wishes, confirmed, told
+from quorate.tools.failure import CommandFailed, Exit
+from quorate.tools.installation.places import start_command
+from quorate.tools.invocation import Invocation, from_process
+from quorate.tools.shell.configuration import HIDDEN_DEFAULT, is_hidden
+from quorate.tools.shell.language.kinds import listed, objects
+from quorate.tools.shell.language.render import is_xml, render
+from quorate.tools.shell.language.render_sets import Rendering
+from quorate.tools.shell.structure import detached
+
+# What `quorate apply` tells: one value, as JSON for programs and as lines for people.
+
+
+FORMAT = 1  # of the JSON. Keys may be added under the same number
+
+
+class Report(msgspec.Struct, kw_only=True):
+    """The result of a run of `quorate apply`. `differs`: the cluster was not as the document says. `changed`: this run has changed it, also
+    if it has failed afterwards. `settings` and `difference`: what changes. `machine`: with --local."""
+
+    format: int = FORMAT
+    exit_code: int = 0
+    differs: bool = False
+    changed: bool = False
+    summary: str = ""
+    settings: tuple[str, ...] = ()
+    difference: tuple[str, ...] = ()
+    outage: Outage = Outage()
+    kept: tuple[str, ...] = ()
+    ended: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
+    errors: tuple[str, ...] = ()
+    machine: NodeSetup | None = None
+
+
+def _plan_lines(report: Report) -> Iterator[str]:
+    """All that is known before anything changes."""
+    parts = (
+        ("Settings", report.settings),
+        ("Configuration" if report.machine is None else report.machine.file, report.difference),
+        ("The cluster will", report.outage.actions),
+        ("Stays in force", report.kept),
+        ("The document ends", report.ended),
+    )
+    for title, lines in parts:
+        if lines:
+            yield f"{title}:"
+            yield from (f"  {line}" for line in lines)
+
+
+def _outage_words(outage: Outage) -> str:
+    """The worst first."""
+    parts = []
+    if outage.lost:
+        parts.append(f"{', '.join(outage.lost)} will stop and can run nowhere")
+    if outage.away_s:
+        parts.append(", ".join(f"{name} about {seconds:g} s" for name, seconds in outage.away_s.items()))
+    if outage.stops:
+        parts.append(f"{', '.join(outage.stops)} will be stopped")
+    if outage.deferred:
+        parts.append(
+            f"{'' if parts else 'none now; '}{', '.join(outage.deferred)} will be interrupted when the maintenance ends"
+        )
+    return f"Predicted outage: {'; '.join(parts) or 'none'}."
+
+
+DIFFERS = 2  # exit code of --check
+
+
+@click.command(
+    context_settings={"help_option_names": ["-h", "--help"]},
+    epilog="Exit codes: 0 the cluster matches the document; 2 with --check: it differs; 78 the document is wrong; 102 quorate does not run "
+    "here; 106 no quorum; 107 refused as unsafe; 113 changed, but a service did not start; 124 changed, but not finished in time.",
+)
+@click.argument("file", required=False)
+@click.option("--check", "is_check", is_flag=True, help="Only show the difference and the predicted outage.")
+@click.option(
+    "--json", "is_json", is_flag=True, help="Print one JSON object, also after an error. Needs --check or --yes."
+)
+@click.option("-y", "--yes", is_flag=True, help="Do not ask.")
+@click.option(
+    "--max-outage",
+    "outage_s",
+    type=click.FloatRange(0, 86_400),
+    metavar="SECONDS",
+    help="Change nothing if a service would be away for longer.",
+)
+@click.option(
+    "--wait",
+    "wait_s",
+    type=click.IntRange(0, 86_400),
+    default=0,
+    metavar="SECONDS",
+    help="Wait so long until the cluster is ready, and so long again until it has started and stopped everything.",
+)
+@click.option(
+    "--force",
+    is_flag=True,
+    help="Go on in spite of unknown names, running resources that are removed, or an unreachable node.",
+)
+@click.option(
+    "--local", "is_local", is_flag=True, help="Only write this machine's quorate.toml. The cluster need not run."
+)
+@click.option(
+    "--node",
+    metavar="NAME",
+    help="With --local: which node this machine is. Default: by `uname -n`, else by its addresses.",
+)
+@click.option("--export", "is_export", is_flag=True, help="Print the document of the running cluster.")
+def apply(
+    file: str | None,
+    is_check: bool,
+    is_json: bool,
+    yes: bool,
+    outage_s: float | None,
+    wait_s: int,
+    force: bool,
+    is_local: bool,
+    node: str | None,
+    is_export: bool,
+) -> int:
+    """Make the cluster match the document FILE, with its settings, nodes and resources.
+
+    The command shows the difference and the predicted outage, and asks. A second run changes nothing. FILE is TOML or JSON; - is standard
+    input. Standby, maintenance, stopped resources and moves stay as they are, unless FILE names them."""
+    call = from_process("quorate", sys.argv[1:])
+    if is_export and (file or is_check or is_json or is_local):
+        raise click.UsageError("--export prints a document: give no FILE, --check, --json or --local with it")
+    if is_export:
+        return told(lambda: _export(call))
+    if file is None:
+        raise click.UsageError("give a FILE; --export prints the document of the running cluster")
+    if node is not None and not is_local:
+        raise click.UsageError("--node goes with --local")
+    if is_json and not (is_check or yes):
+        raise click.UsageError("--json cannot ask: give --check or --yes with it")
+    run = _Run(call, Limits(force=force, outage_s=outage_s, wait_s=wait_s), is_check=is_check, is_json=is_json, yes=yes)
+    try:
+        wanted = _read(call, file)
+        run.on_machine(wanted, node) if is_local else run.on_cluster(wanted)
+    except SettingsError as error:
+        run.fail(Exit.CONFIG, [str(mistake) for mistake in error.mistakes])
+    except CommandFailed as failure:
+        run.fail(Exit.ERROR if failure.code == DIFFERS else failure.code, failure.message.splitlines())
+    return run.end()
+
+
+def _read(call: Invocation, file: str) -> Document:
+    try:
+        data = call.read_file(file)
+    except OSError as error:
+        raise CommandFailed(
+            Exit.NOINPUT, f"{file} cannot be read: {error.strerror or error}; check its name and rights"
+        ) from None
+    return document.read(data, "standard input" if file == "-" else file)
+
+
+def _export(call: Invocation) -> int:
+    with closing(open_backend(call)) as backend:
+        click.echo(
+            _document_of(ChangedCluster(None).agreed if backend.live else None, backend.cib()).encode(), nl=False
+        )
+    return Exit.OK
+
+
+class _Run:
+    """Fills the report, and shows it to a person step by step."""
+
+    def __init__(self, call: Invocation, limits: Limits, *, is_check: bool, is_json: bool, yes: bool) -> None:
+        self._call = call
+        self._limits = limits
+        self._is_check = is_check
+        self._is_json = is_json
+        self._yes = yes
+        self._report = Report()
+        self._done: list[str] = []
+
+    def on_cluster(self, wanted: Document) -> None:
+        report = self._report
+        with closing(open_backend(self._call)) as backend:
+            applying = Applying(self._call, backend, wanted, self._limits)
+            self._done = applying.done
+            plan = applying.plan()
+            report.differs, report.settings, report.difference = plan.changes, plan.settings, plan.change.lines
+            report.outage, report.kept, report.ended = plan.outage, plan.kept, plan.ended
+            report.warnings = tuple(map(mask_urls, plan.warnings))
+            report.summary = (
+                _outage_words(plan.outage) if plan.changes else "Nothing to change: the cluster matches the document."
+            )
+            self._show()
+            applying.check_outage(plan)
+            if self._goes_on("Change the cluster?"):
+                applying.carry_out(plan)
+                applying.await_actions(plan)
+                self._say("Done.")
+
+    def on_machine(self, wanted: Document, node: str | None) -> None:
+        report = self._report
+        plan = plan_file(self._call, wanted, node, force=self._limits.force)
+        report.machine, report.differs, report.difference, report.warnings = (
+            plan.machine,
+            bool(plan.lines),
+            plan.lines,
+            plan.warnings,
+        )
+        report.summary = (
+            f"This machine is the node {plan.machine.node}."
+            if plan.lines
+            else f"Nothing to change in {plan.machine.file}."
+        )
+        self._show()
+        if self._goes_on(f"Write {plan.machine.file}?"):
+            write_file(plan)
+            self._done.append("file")
+            self._say("Done.", *_next_steps(plan.machine))
+
+    def fail(self, code: int, reasons: list[str]) -> None:
+        report = self._report
+        report.exit_code, report.errors = int(code), tuple(map(mask_urls, reasons))
+        if self._done:
+            report.summary = f"Changed before this error: {' and '.join(self._done)}."
+        elif code in (Exit.INDETERMINATE, Exit.TIMEOUT) and report.differs:
+            report.summary = "It is not known whether the change was made: --check tells."
+        else:
+            report.summary = "Nothing was changed."
+        for line in () if self._is_json else (*(f"error: {reason}" for reason in report.errors), report.summary):
+            click.echo(one_line(line), err=True)
+
+    def end(self) -> int:
+        self._report.changed = bool(self._done)
+        if self._is_json:
+            click.echo(msgspec.json.format(msgspec.json.encode(self._report)))
+        return self._report.exit_code
+
+    def _goes_on(self, question: str) -> bool:
+        if not self._report.differs:
+            return False
+        if self._is_check:
+            self._report.exit_code = DIFFERS
+            return False
+        if not self._yes and not sys.stdin.isatty():
+            raise CommandFailed(Exit.USAGE, "nobody can be asked here; --yes confirms it")
+        if not confirmed(Wishes(yes=self._yes), question):
+            self._report.exit_code = Exit.ERROR
+            self._say("Nothing was changed.")
+        return not self._report.exit_code
+
+    def _show(self) -> None:
+        self._say(*_plan_lines(self._report))
+        for warning in () if self._is_json else self._report.warnings:
+            click.echo(one_line(f"warning: {warning}"), err=True)
+        self._say(self._report.summary)
+
+    def _say(self, *lines: str) -> None:
+        for line in () if self._is_json else lines:
+            click.echo(one_line(line))
+
+
+def _next_steps(found: NodeSetup) -> Iterator[str]:
+    if found.has_joined or found.is_running:
+        return
+    if not found.has_key:
+        yield f"Next: `quorate keygen` on the first node, and copy {found.key_file} from there to the others."
+    yield f"Then start the nodes with `{start_command()}`, and give the same document to `quorate apply` on one of them."
+
+
+# `quorate apply --export`: the document that describes the running cluster, to begin with.
+
+
+def _document_of(agreed: Agreed | None, cib: Cib) -> str:
+    """The document that describes a cluster, without what the cluster writes itself, and without standby, maintenance and the like. Secrets
+    are hidden: as they stand there, they keep their values in this cluster."""
+    configuration = operator_state.without_it(cib).configuration
+    for pair in configuration.findall("crm_config/cluster_property_set/nvpair"):
+        if is_the_clusters(pair):
+            detached(pair)
+    how = Rendering(
+        hidden=lambda name: is_hidden(name, HIDDEN_DEFAULT),
+        masks_urls=True,
+        referenced={each.get("id-ref") or "" for each in configuration.iterfind(".//*[@id-ref]")},
+        nodes=[node.get("uname") or "" for node in configuration.iterfind("nodes/node")],
+    )
+    found = [
+        each for each in listed(objects(configuration)) if each.keyword not in ("node", "property") or len(each.element)
+    ]
+    texts = [(each.element, render(each, how)) for each in found]
+    whole = {element for element, text in texts if is_xml(text)}  # with the resources in it
+    crm = "".join(f"{text}\n" for element, text in texts if whole.isdisjoint(element.iterancestors())).replace(
+        "\\\n\t", "\\\n    "
+    )
+    value = f"'''\n{crm}'''" if "'''" not in crm else tomlkit.string(crm).as_string()
+    settings = "" if agreed is None else f"{mask_urls(text_of(agreed))}\n"
+    return f"{settings}[resources]\ncrm = {value}\n"

@@ -1,0 +1,208 @@
+"""`quorate arbiters`: what each arbiter says, and (`--table`) what would follow from everything that they may say.
+
+The state comes from the manager of this node; the DC knows most, since it is the one that asks. The table needs no running
+cluster: it is generated from quorate.toml by the functions that decide.
+"""
+
+from __future__ import annotations
+
+import itertools
+import json
+from collections.abc import Sequence
+from typing import Any
+
+import click
+
+from quorate.core.arbitration.table import decisions, speaking
+from quorate.core.quorum.rights import POLICIES, Electorate
+from quorate.host import places
+from quorate.host.arbiters import arbiter_client
+from quorate.host.arbiters.arbiter_client import surroundings
+from quorate.host.manager.daemon import manager_configuration
+from quorate.host.manager_client import ask
+from quorate.host.sockets.exchange import NotRunning
+from quorate.model import settings
+from quorate.model.arbiters import Arbiter, Nature
+from quorate.model.harmless import one_line
+from quorate.model.messages import protocol
+from quorate.model.reports import ExitCode
+from quorate.model.words import in_words
+
+from . import disk as disk_command
+from .wrapper import config_option
+
+# The decision table as text, for `quorate arbiters --table`.
+
+
+ROWS_MAX = 600
+
+
+def table_text(electorate: Electorate, arbiters: Sequence[Arbiter], policy: str = "stop") -> str:
+    """The table as text, one row for each decision; at most ROWS_MAX."""
+    rows = list(itertools.islice(decisions(electorate, arbiters, policy), ROWS_MAX + 1))
+    names = [arbiter.name for arbiter in speaking(arbiters)]
+    head = [
+        "members",
+        f"votes ({electorate.needed} needed)",
+        *names,
+        "moment",
+        "keep",
+        "fence",
+        "take over once settled",
+        "so this side",
+    ]
+    table = [head]
+    for row in rows[:ROWS_MAX]:
+        standing_votes = sum(
+            a.weight for a, (_, w) in zip(speaking(arbiters), row.words, strict=True) if w == "granted"
+        )
+        table.append(
+            [
+                " ".join(row.members),
+                str(electorate.count(row.members) + standing_votes),
+                *(word for _, word in row.words),
+                "yes" if row.thinking else "over",
+                *("yes" if has else "-" for has in (row.lost.keep, row.lost.fence, row.settled.take_over)),
+                in_words(row.outcome),
+            ]
+        )
+    widths = [max(len(line[column]) for line in table) for column in range(len(head))]
+    lines = ["  ".join(cell.ljust(width) for cell, width in zip(line, widths, strict=True)).rstrip() for line in table]
+    lines.insert(1, "  ".join("-" * width for width in widths))
+    if len(rows) > ROWS_MAX:
+        lines.append(f"... more than {ROWS_MAX} rows")
+    postponing = [arbiter.name for arbiter in arbiters if arbiter.nature is Nature.POSTPONE]
+    if postponing:
+        words = "`quorate takeover now NODE` or `quorate takeover no NODE`"
+        lines.append(f"Fencing and what follows wait for {', '.join(postponing)}, {words}.")
+    return "\n".join(lines) + "\n"
+
+
+# What --table shows where no node is set up yet: the two natures of word that a row can hold.
+EXAMPLE = (Arbiter(name="lock", kind="lock"), Arbiter(name="gateway", kind="reference"))
+_ANSWER_SECONDS = 10
+
+
+@click.command()
+@config_option
+@click.option(
+    "--table", is_flag=True, help="Show what each combination of answers leads to. Works without a running cluster."
+)
+@click.option(
+    "--policy", type=click.Choice(POLICIES), default="stop", show_default=True, help="The no-quorum-policy for --table."
+)
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@click.option(
+    "--try",
+    "is_trial",
+    is_flag=True,
+    help="Ask each arbiter once from this node. Works without a running cluster, and changes nothing.",
+)
+def arbiters(config: str | None, table: bool, policy: str, as_json: bool, is_trial: bool) -> int:
+    """Show the answer of each arbiter.
+
+    The exit code is 0 if all configured arbiters answer, and 1 if one does not answer or objects."""
+    path = places.config_path(config)
+    if table and config is None and not path.exists():
+        click.echo(
+            f"{path} does not exist yet. As an example, two nodes with a lock service and a reference address:\n"
+        )
+        click.echo(table_text(Electorate(votes={"n1": 1, "n2": 1}, arbiter_votes=1), EXAMPLE, policy), nl=False)
+        return 0
+    try:
+        chosen = places.load_settings(path)
+    except (places.PlaceError, settings.SettingsError) as error:
+        click.echo(str(error), err=True)
+        return ExitCode.CONFIG
+    if table:
+        configuration = manager_configuration(chosen)
+        click.echo(table_text(configuration.electorate, configuration.arbiters, policy), nl=False)
+        return 0
+    if is_trial:
+        return _try(chosen, as_json)
+    try:
+        reply = ask(places.places(chosen).manager_socket, protocol.ArbitersQuery(serial=1), _ANSWER_SECONDS)
+    except NotRunning as error:
+        click.echo(str(error), err=True)
+        return ExitCode.DISCONNECT
+    if not isinstance(reply, protocol.Reply) or reply.rc != 0:
+        click.echo(reply.message if isinstance(reply, protocol.Reply) else "the manager gave no answer", err=True)
+        return ExitCode.ERROR
+    click.echo(json.dumps(reply.data, indent=2) if as_json else describe(reply.data), nl=as_json)
+    return ExitCode.ERROR if any(row["last"] in ("silent", "objects") for row in reply.data["arbiters"]) else 0
+
+
+def faults(chosen: settings.Settings) -> dict[str, str]:
+    """What is wrong with each that does not help this node. All are asked."""
+    where = places.places(chosen)
+    found = arbiter_client.try_arbiters(chosen.arbiters, lambda: surroundings(chosen, where))
+    for arbiter in chosen.arbiters:
+        if arbiter.kind == "disk" and (wrong := disk_command.faults(chosen, arbiter)):
+            found[arbiter.name] = "; ".join(wrong)
+    return found
+
+
+def _try(chosen: settings.Settings, as_json: bool) -> int:
+    """Prints what is wrong with each, or that nothing is."""
+    found = faults(chosen)
+    if as_json:
+        click.echo(json.dumps(found))
+    else:
+        for arbiter in chosen.arbiters:
+            click.echo(f"{arbiter.name} ({arbiter.kind}): {found.get(arbiter.name, 'nothing is wrong')}")
+    return ExitCode.ERROR if found else 0
+
+
+def describe(data: dict[str, Any]) -> str:
+    """The manager's facts (`core/manager/arbiters_told.describe`) as text."""
+    lines = [f"Votes:      {data['votes']} of {data['expected']}, {data['needed']} are needed"]
+    if data["tie_breaker"]:
+        lines.append(f"Tie:        half of the votes is enough with {data['tie_breaker']}")
+    lines.append(f"DC:         {data['dc'] or 'none'}" + (" (it asks)" if data["dc"] == data["node"] else ""))
+    if data["deliberating"]:
+        lines.append("Moment:     a node is lost and an arbiter's word is awaited; nothing is begun")
+    for right, why in data["missing"]:
+        lines.append(f"Missing:    {right}: {why}")
+    lines.append("")
+    if not data["arbiters"]:
+        lines.append("No arbiter is configured ([[arbiters]] in quorate.toml).")
+    for row in data["arbiters"]:
+        lines.append(f"{row['name']} ({row['kind']}, {_weight(row)}): {_state(row, data)}")
+        if row["detail"]:
+            lines.append(f"  {row['detail']}")
+    for name in data["postponed"]:
+        word = data["words"].get(name, "")
+        said = "a person has said no" if word == "no" else "it waits for time or for a person's word"
+        lines.append(
+            f"Postponed:  {name} is not taken over yet, {said}; `quorate takeover now {name}` or `quorate takeover no {name}`"
+        )
+    for name, ms in data["lapses"]:
+        ended = f"ends by itself, in {ms / 1000:.0f} s at the latest" if ms else "has ended by itself"
+        lines.append(f"Lapse:      the right of {name} {ended}")
+    return "\n".join(map(one_line, lines)) + "\n"
+
+
+def _weight(row: dict[str, Any]) -> str:
+    if row["nature"] == "vote":
+        return f"votes {row['votes']}" + (", held" if row["hold"] else ", smart")
+    return "objects" if row["nature"] == "veto" else "postpones"
+
+
+def _state(row: dict[str, Any], data: dict[str, Any]) -> str:
+    if row["nature"] == "postpone":
+        return "waits" if data["postponed"] else "nothing to postpone"
+    last = row["last"]
+    if row["word"] == "granted" and row["counts"]:
+        return f"granted to this side, for {row['left_ms'] / 1000:.1f} s more unless renewed" + (
+            "; SILENT at the last question" if last == "silent" else ""
+        )
+    if row["counts"] and last == "objects":
+        return "OBJECTS to this node, and not to another of this side: the side keeps its rights"
+    if row["counts"] and last != "silent":
+        return "nothing against this side"
+    if not last:
+        return row["word"] or ("not asked by this node" if data["dc"] != data["node"] else "not asked yet")
+    holder = f" by {row['holder']}" if last == "held" and row["holder"] else ""
+    return (
+        f"{last.upper() if last in ('silent', 'objects') else last}{holder}, {max(0, row['last_ms']) / 1000:.0f} s ago"
+    )

@@ -1,0 +1,43 @@
+"""`quorate check`: report what on this machine does not fit quorate.toml."""
+
+from __future__ import annotations
+
+import click
+
+from quorate.base.locations import config_path
+from quorate.model.settings import SettingsError
+from quorate.tools.failure import Exit, fail
+from quorate.tools.node_files import read_settings
+from quorate.tools.setup.check import examine
+
+
+@click.command()
+@click.argument("path", required=False)
+@click.option(
+    "--config", type=click.Path(dir_okay=False), help="The same as PATH. Other commands have this option, too."
+)
+def check(path: str | None, config: str | None) -> int:
+    """Check quorate.toml and whether this machine fits it.
+
+    PATH is the file to check. Default: $QUORATE_CONFIG, else the file in /etc/quorate."""
+    if path and config:
+        return fail(Exit.USAGE, f"two files to check, {path} and {config}: give one")
+    target = config_path(path or config)
+    try:
+        settings = read_settings(target)
+    except SettingsError as error:
+        for mistake in error.mistakes:
+            click.echo(f"error: {mistake}", err=True)
+        return Exit.CONFIG
+    findings = list(examine(settings))
+    for finding in findings:
+        click.echo(str(finding), err=finding.fatal)
+    if any(finding.fatal for finding in findings):
+        return Exit.CONFIG
+    links = ", ".join(f"{link.name} ({link.kind})" for link in settings.my_links) or "none"
+    click.echo(
+        f"{target}: node {settings.node} (id {settings.node_id}) of cluster {settings.cluster}; "
+        f"{len(settings.nodes)} nodes; links: {links}; digest {settings.digest()}"
+    )
+    click.echo("fine" if not findings else f"usable, with {len(findings)} warning{'s' if len(findings) > 1 else ''}")
+    return Exit.OK

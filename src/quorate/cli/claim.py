@@ -1,0 +1,163 @@
+"""`quorate claim`: a name that at most one node has."""
+
+from __future__ import annotations
+
+import os
+import shutil
+
+import click
+
+from quorate.model.store import requests
+from quorate.tools.failure import CommandFailed, Exit
+from quorate.tools.staging import told
+from quorate.tools.store import holding, running
+from quorate.tools.store.channel import Finished
+from quorate.tools.store.client import StoreConnection, failure
+from quorate.tools.store.guarding import GuardedClaim
+
+_HELP = {"help_option_names": ["-h", "--help"]}
+NAME_MAX = 200
+
+
+class _ClaimCommand(click.Command):
+    """Refuses what an empty shell variable leaves of `NAME -- COMMAND`. It would run nothing, and take a name that nobody releases."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        has_separator = "--" in args
+        is_separator_last = args[-1:] == ["--"]
+        rest = super().parse_args(ctx, args)
+        given = ctx.params
+        if ctx.resilient_parsing or given["show"] or given["release"]:
+            return rest
+        if given["command"][:1] == ("",) or (is_separator_last and not given["command"]):
+            raise click.UsageError("the COMMAND after -- is empty", ctx)
+        if (
+            has_separator and not given["command"] and shutil.which(given["name"])
+        ):  # otherwise `-- NAME` only ends the options
+            raise click.UsageError(f"NAME is missing before --, and {given['name']} is a program", ctx)
+        return rest
+
+
+@click.command(cls=_ClaimCommand, context_settings={**_HELP, "ignore_unknown_options": False})
+@click.argument("name")
+@click.argument("command", nargs=-1, type=click.UNPROCESSED)
+@click.option(
+    "--wait",
+    "wait_seconds",
+    type=click.FloatRange(0),
+    default=0.0,
+    metavar="SECONDS",
+    help="Wait so long for the claim.",
+)
+@click.option(
+    "--for",
+    "for_seconds",
+    type=click.IntRange(5, 30 * 86400),
+    metavar="SECONDS",
+    help="The claim expires after so long. With a COMMAND it lasts at least so long, so that no node runs the command again meanwhile.",
+)
+@click.option("--release", is_flag=True, help="Give the claim back.")
+@click.option("--show", is_flag=True, help="Only say which node has the claim.")
+@click.option("-q", "--quiet", is_flag=True, help="Say nothing if somebody else has the claim.")
+@click.option(
+    "-E",
+    "--conflict-exit-code",
+    type=click.IntRange(0, 255),
+    default=1,
+    metavar="NUMBER",
+    help="The exit code if somebody else has the claim. Default: 1.",
+)
+@told
+def claim(
+    *,
+    name: str,
+    command: tuple[str, ...],
+    wait_seconds: float,
+    for_seconds: int | None,
+    release: bool,
+    show: bool,
+    quiet: bool,
+    conflict_exit_code: int,
+) -> int:
+    """Claim NAME for this node: at most one node has it. With a COMMAND (after --), run it, and keep the claim until it and all processes
+    that it started have exited.
+
+    Exit codes: 0 if this node has the claim now, or had it already; 1 if another node or command has it; 75 if this cannot be decided now.
+    With a COMMAND: the exit code of the command, or 75 if the claim was lost and the command was ended."""
+    if not name.strip() or len(name) > NAME_MAX or not name.isprintable():
+        raise click.UsageError(f"NAME has 1 to {NAME_MAX} printable characters")
+    if release + show + (bool(command) or for_seconds is not None) > 1:
+        raise click.UsageError("--release and --show exclude each other, --for and a COMMAND")
+
+    def report_conflict(owner: requests.Claimed) -> int:
+        if not quiet:
+            click.echo(f"{owner.node or 'no node'} has the claim {name}")
+        return conflict_exit_code if owner.node else 1
+
+    try:
+        with StoreConnection(os.environ) as connection:
+            if show:
+                owner = _owner(connection, name)
+                if not owner.is_mine:
+                    return report_conflict(owner)
+                click.echo(f"{owner.node} has the claim {name}")
+                return 0
+            if release:
+                owner = holding.give_back(connection, name)
+                return report_conflict(owner) if owner.node else 0
+            if not command:
+                owner = holding.take(connection, name, ttl_ms=1000 * (for_seconds or 0), wait_seconds=wait_seconds)
+                return 0 if owner.is_mine else report_conflict(owner)
+            with running.GuardedCommand(connection, name, command) as job:
+                owner = job.claim.take(wait_seconds=wait_seconds, keep_seconds=for_seconds or 0)
+                if not owner.is_mine:
+                    return report_conflict(owner)
+                code = _run(job, name, command[0])
+    except KeyboardInterrupt:
+        running.exit_by_interrupt()
+    if job.is_interrupted:
+        running.exit_by_interrupt()
+    return code
+
+
+def _owner(connection: StoreConnection, name: str) -> requests.Claimed:
+    answer = connection.ask(requests.Claims(name))
+    if not isinstance(answer, requests.Held):
+        raise failure(answer)
+    return answer.claims[0] if answer.claims else requests.Claimed(name, "", is_mine=False)
+
+
+def _run(job: running.GuardedCommand, name: str, program: str) -> int:
+    """Run the command, release the name unless processes are left, and return the exit code."""
+    finished = job.run()
+    code: int = Exit.TEMPFAIL
+    if finished is None:
+        click.echo(f"error: the guardian of the claim {name} was killed, and the command was ended", err=True)
+    elif finished.start_errno:
+        click.echo(f"error: {program}: cannot be started: {os.strerror(finished.start_errno)}", err=True)
+        code = Exit.NOT_INSTALLED
+    elif finished.is_lost:
+        click.echo(f"error: this node has lost the claim {name}, and the command was ended", err=True)
+    else:
+        code = finished.returncode if finished.returncode >= 0 else 128 - finished.returncode
+    _give_back(job.claim, name, finished)
+    return code
+
+
+def _give_back(guarded: GuardedClaim, name: str, finished: Finished | None) -> None:
+    """Give a claim back, and warn if that fails. The exit code is the command's, whatever comes of this."""
+
+    def wait(why: CommandFailed) -> None:
+        click.echo(
+            f"The claim {name} cannot be given back yet: {why.message}. Trying for two minutes; Ctrl-C ends this",
+            err=True,
+        )
+
+    try:
+        guarded.release(finished, is_late=wait)
+    except (CommandFailed, KeyboardInterrupt) as error:
+        why = f": {error.message}" if isinstance(error, CommandFailed) else ""
+        remedy = "Later" if finished is None else "This is retried in the background. By hand"
+        click.echo(
+            f"warning: the claim {name} is not given back yet{why}. {remedy}: quorate claim {name} --release", err=True
+        )

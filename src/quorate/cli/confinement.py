@@ -1,0 +1,110 @@
+"""`quorate confinement`: shows which processes SELinux or AppArmor confines, and switches that on and off."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+from pathlib import Path
+
+import click
+
+from quorate.base import directories
+from quorate.model.confinement import OFF_FILE
+from quorate.model.words import in_words
+from quorate.tools.confinement import policy, problems
+from quorate.tools.failure import Exit, fail
+
+_OFF_TEXT = (
+    "While this file exists, SELinux and AppArmor do not confine quorate. `quorate confinement on` deletes it.\n"
+)
+_AGAIN = "`quorate reload` on a node, `systemctl restart quorate-arbiter` or `systemctl restart quorate-witness` on a third machine"
+
+
+@click.group(invoke_without_command=True)
+@click.pass_context
+def confinement(context: click.Context) -> int:
+    """Show which processes SELinux or AppArmor confines, and what they were denied.
+
+    It is about this machine only. The exit code is 1 if a process is not confined or was denied something."""
+    return _show() if context.invoked_subcommand is None else Exit.OK
+
+
+def _show() -> int:
+    module = problems.active_module()
+    if not module:
+        click.echo("The kernel of this machine uses neither SELinux nor AppArmor, so nothing is confined.")
+        return Exit.OK
+    is_off, running = os.path.exists(OFF_FILE), problems.running_processes(module)
+    click.echo(f"This machine uses {module}." + (" Confinement is switched off." if is_off else ""))
+    for each in running:
+        state = (
+            "not confined" if not each.is_confined else "confined" if each.is_enforced and not is_off else "only logged"
+        )
+        click.echo(f"{'quorate-' + each.role:<17}{each.id:>8}  {state:<14}{each.label}")
+    if not running:
+        click.echo("No process of quorate that faces a network runs here.")
+    found = problems.problems()
+    for problem in found:
+        click.echo("\n".join(("", in_words(problem.said), *(f"    {line}" for line in problem.lines))))
+    return Exit.ERROR if found else Exit.OK
+
+
+@confinement.command()
+def on() -> int:
+    """Install and load the policy. Processes are confined from their next start."""
+
+    def act() -> None:
+        if not (done := policy.install()):
+            raise policy.PolicyError(
+                "this machine has neither AppArmor 3 or later nor an SELinux policy; install one of them"
+            )
+        Path(OFF_FILE).unlink(missing_ok=True)
+        click.echo(
+            f"The policy for {' and '.join(done)} is installed. To confine processes that run unconfined: {_AGAIN}."
+        )
+
+    return _as_root(act)
+
+
+@confinement.command()
+def off() -> int:
+    """Confine nothing: at once, and also after upgrades and boots. No process is restarted."""
+
+    def act() -> None:
+        directories.make(Path(OFF_FILE).parent, 0o755)
+        Path(OFF_FILE).write_text(_OFF_TEXT)
+        policy.release()
+        click.echo("Confinement is switched off on this machine. `quorate confinement on` switches it on again.")
+
+    return _as_root(act)
+
+
+@confinement.command()
+def install() -> int:
+    """Install and load the policy of this version, if confinement is switched on. The packages call this."""
+    return _as_root(lambda: policy.install() if not os.path.exists(OFF_FILE) and policy.is_installed() else None)
+
+
+@confinement.command()
+def remove() -> int:
+    """Remove the policy. The packages call this."""
+
+    def act() -> None:
+        if not policy.remove():
+            click.echo(
+                "note: the SELinux module quorate stays and denies nothing, because processes still run in it", err=True
+            )
+
+    return _as_root(act)
+
+
+def _as_root(act: Callable[[], object]) -> int:
+    if os.geteuid() != 0:
+        return fail(
+            Exit.INSUFFICIENT_PRIV, "only root can change the confinement, and nothing was changed; run it as root"
+        )
+    try:
+        act()
+    except (policy.PolicyError, OSError) as error:
+        return fail(Exit.ERROR, str(error))
+    return Exit.OK

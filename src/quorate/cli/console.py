@@ -1,0 +1,256 @@
+"""`quorate console` and `quorate token`: who may use the console. What a program wants is on standard output, the rest beside it."""
+
+from __future__ import annotations
+
+import functools
+import os
+import pwd
+import sys
+import time
+from collections.abc import Callable, Mapping
+from pathlib import Path
+from typing import ParamSpec, get_args
+
+import click
+import msgspec
+
+from quorate.host import places
+from quorate.host.sockets.exchange import NotRunning, exchange
+from quorate.host.web.access import random_token, token_hash
+from quorate.model.messages import courier
+from quorate.model.messages.visits import CODE_SECONDS, Open, Opened
+from quorate.model.secrets import Secret
+from quorate.model.settings import SettingsError
+from quorate.model.state.console import DAY, TOKEN_NAME, TOKENS, Closed, Scope, Token, book_of, tokens_of
+from quorate.model.untrusted import decode_json, decode_msgpack
+from quorate.tools.client import run_dir
+from quorate.tools.failure import CommandFailed, Exit
+from quorate.tools.peer_requests import ask_peers, keep_secret, stored_secrets
+
+from .wrapper import config_option
+
+TOKEN_PREFIX = "qc_"
+DAYS_MAX = 3650
+CLOCKS_SECONDS = 60  # by so much the nodes' clocks may differ
+_SOCKET = "door.sock"
+_ANSWER_BYTES_MAX = 65_536
+_ANSWER_SECONDS = 15
+P = ParamSpec("P")
+
+
+def _told(command: Callable[P, int]) -> Callable[P, int]:
+    """Give a command the option --config, and turn its failure into a sentence and an exit code."""
+
+    @config_option
+    @functools.wraps(command)
+    def told(config: str | None, *args: P.args, **kwargs: P.kwargs) -> int:
+        if config:
+            os.environ["QUORATE_CONFIG"] = config
+        try:
+            return command(*args, **kwargs)
+        except CommandFailed as failure:
+            click.echo(failure.message, err=True)
+            return failure.code
+
+    return told  # type: ignore[return-value]
+
+
+@click.group()
+def console() -> None:
+    """Open the console in a browser, or end a user's sessions.
+
+    The console runs on nodes where quorate.toml has `listen` under [console]."""
+
+
+@console.command("open")
+@click.option(
+    "--user", default="", help="Open it with the rights of this user. Only root may name another user. Default: you."
+)
+@click.option(
+    "--scope",
+    type=click.Choice(get_args(Scope)),
+    default="configure",
+    show_default=True,
+    help="Allow no more than this.",
+)
+@_told
+def open_(user: str, scope: Scope) -> int:
+    """Print a link that opens the console of this node.
+
+    The link works once, within 5 minutes. The session in the browser then lasts 12 hours."""
+    if user:
+        _check_user(user)
+    opened = _opened(os.environ, Open(user=user, scope=scope))
+    if opened.problem:
+        raise CommandFailed(opened.rc, opened.problem)
+    click.echo(f"Open this link within {CODE_SECONDS // 60} minutes. It works once, for {opened.user}:", err=True)
+    sys.stderr.flush()
+    click.echo(opened.url)
+    if opened.fingerprint:
+        click.echo(
+            f"The SHA-256 fingerprint of the certificate, for the browser's question:\n  {opened.fingerprint}", err=True
+        )
+    if opened.authority:
+        base = opened.url.partition("/enter")[0]
+        click.echo(
+            f"The browser asks no more if it knows the cluster's authority, {base}/authority.pem:\n  {opened.authority}",
+            err=True,
+        )
+    return 0
+
+
+def _opened(environ: Mapping[str, str], question: Open) -> Opened:
+    path = Path(run_dir(environ)) / _SOCKET
+    try:
+        answer = exchange(path, msgspec.json.encode(question), longest=_ANSWER_BYTES_MAX, seconds=_ANSWER_SECONDS)
+        if answer is not None:
+            return decode_json(answer, Opened)
+    except NotRunning as error:
+        if "Permission" in str(error):
+            raise CommandFailed(
+                Exit.INSUFFICIENT_PRIV, "Only root and members of haclient may open the console"
+            ) from None
+        raise CommandFailed(Exit.DISCONNECT, _why_there_is_none()) from None
+    except (OSError, ValueError) as error:
+        raise CommandFailed(
+            Exit.TIMEOUT, f"The console of this node does not answer ({error or type(error).__name__})"
+        ) from None
+    raise CommandFailed(Exit.DISCONNECT, "The console of this node ended the connection; its log says more")
+
+
+def _why_there_is_none() -> str:
+    try:
+        is_on = places.load_settings(places.config_path(None)).console.listen is not None
+    except (places.PlaceError, SettingsError):
+        is_on = False
+    if is_on:
+        return "The console does not run yet. It starts within seconds while quorate runs on this node; if it does not, see the node's log"
+    return 'No console runs on this node. Write listen = "0.0.0.0:7480" under [console] in its quorate.toml'
+
+
+def _check_user(user: str) -> None:
+    try:
+        pwd.getpwnam(user)
+    except KeyError:
+        raise CommandFailed(Exit.NOSUCH, f"There is no user {user} on this node") from None
+
+
+@console.command()
+@click.argument("user")
+@_told
+def close(user: str) -> int:
+    """End all sessions of USER, on all nodes.
+
+    Links that USER has not opened yet are void too. Tokens stay: `quorate token revoke` ends them."""
+    former = max((book_of([secret]).closed.get(user, 0) for secret in stored_secrets(os.environ)), default=0)
+    _spread(Closed(user=user, at=max(time.time_ns() // 10**9 + CLOCKS_SECONDS, former + 1)).secret(0))
+    click.echo(f"The sessions of {user} have ended", err=True)
+    return 0
+
+
+@click.group()
+def token() -> None:
+    """Create, list and revoke the tokens of programs for the console."""
+
+
+@token.command()
+@click.argument("name")
+@click.option("--user", required=True, help="The program has the rights of this user.")
+@click.option(
+    "--scope", type=click.Choice(get_args(Scope)), default="read", show_default=True, help="Allow no more than this."
+)
+@click.option(
+    "--days", type=click.IntRange(1, DAYS_MAX), default=90, show_default=True, help="For how long the token is valid."
+)
+@_told
+def create(name: str, user: str, scope: Scope, days: int) -> int:
+    """Create the token NAME and print it. It cannot be shown again.
+
+    Programs send it as `Authorization: Bearer TOKEN`. The cluster keeps only a hash."""
+    if not TOKEN_NAME.fullmatch(name):
+        raise CommandFailed(
+            Exit.USAGE, f"{name!r} cannot be the name of a token: up to 63 letters, digits, _ and - are allowed"
+        )
+    _check_user(user)
+    now = time.time_ns()
+    if any(each.name == name and each.ends_at > now // 10**9 for each in _tokens()):
+        raise CommandFailed(
+            Exit.EXISTS, f"There is a token {name} already; revoke it first: quorate token revoke {name}"
+        )
+    text = random_token(TOKEN_PREFIX)
+    made = Token(
+        name=name,
+        user=user,
+        scope=scope,
+        sha256=token_hash(text),
+        created_at=now // 10**9,
+        ends_at=now // 10**9 + days * DAY,
+    )
+    try:
+        _spread(made.secret(0))
+    except CommandFailed as failure:
+        if not _is_kept(made):
+            raise
+        click.echo(failure.message, err=True)  # it is made, and nobody could use it without its text
+    click.echo(
+        f"The token {name}, for {days} day{'s' if days > 1 else ''}. Keep it now: it is not shown again.", err=True
+    )
+    sys.stderr.flush()
+    click.echo(text)
+    return 0
+
+
+@token.command("list")
+@_told
+def list_() -> int:
+    """List the tokens: name, user, scope, and the day on which each ends."""
+    now = time.time()
+    for each in _tokens():
+        end = time.strftime("%Y-%m-%d", time.localtime(each.ends_at))
+        click.echo(
+            f"{each.name:<24} {each.user:<16} {each.scope:<10} {end}{'  (expired)' if each.ends_at <= now else ''}"
+        )
+    return 0
+
+
+@token.command()
+@click.argument("name")
+@_told
+def revoke(name: str) -> int:
+    """Revoke the token NAME, on all nodes."""
+    known = [each.name for each in _tokens()]
+    if name not in known:
+        raise CommandFailed(
+            Exit.NOSUCH, f"There is no token {name}" + (f"; there are {', '.join(known)}" if known else "")
+        )
+    _spread(Secret(resource=TOKENS, parameter=name, value=None, changed_at=0))
+    click.echo(f"The token {name} is revoked", err=True)
+    return 0
+
+
+def _tokens() -> tuple[Token, ...]:
+    node = ask_peers(os.environ, courier.AllSecrets(), ()).node
+    answer = ask_peers(os.environ, courier.AllSecrets(), (node,)).answers[node]
+    if answer.problem:
+        raise CommandFailed(Exit.ERROR, answer.problem)
+    return tokens_of(decode_msgpack(answer.data, list[Secret]))
+
+
+def _is_kept(made: Token) -> bool:
+    try:
+        return any(each.sha256 == made.sha256 for each in _tokens())
+    except CommandFailed:
+        return False
+
+
+def _spread(secret: Secret) -> None:
+    """Send a secret to all nodes that are up. A node that is not up is named, and gets it when it comes back."""
+    outcome = keep_secret(os.environ, secret)
+    if outcome.problem:
+        raise CommandFailed(Exit.ERROR, outcome.problem)
+    problems = {node: answer.problem for node, answer in outcome.answers.items() if answer.problem}
+    away = sorted(node for node, answer in outcome.answers.items() if answer.reason == courier.NOT_UP.code)
+    if away:
+        click.echo(f"{', '.join(away)}: not up; told when it comes back", err=True)
+    if failed := [f"{node}: {problem}" for node, problem in sorted(problems.items()) if node not in away]:
+        raise CommandFailed(Exit.ERROR, f"Not all nodes have it: {'; '.join(failed)}")

@@ -1,0 +1,163 @@
+"""`quorate detect`: looks at a cluster from outside, once or again and again, and says whether it is in two parts.
+
+It needs nothing of the cluster: it may run beside ours or any other. Exit codes are those of monitoring plugins: 0 all well,
+1 warning, 2 split brain, 3 something could not be seen or the file cannot be used.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import signal
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+import click
+import msgspec
+
+from quorate.base import atomic_file
+from quorate.core.detector import Confirmation, Judgement, Observation, PluginState, judge, worst
+from quorate.host import clock
+from quorate.host.detector import report
+from quorate.host.detector.probes import Prober
+from quorate.host.detector.programs import ProbePrograms
+from quorate.host.probes import ProbeError
+from quorate.model.files import detector as detector_file
+from quorate.model.settings import SettingsError
+
+_SHOW: dict[str, Callable[[Sequence[Judgement], Observation], str]] = {
+    "text": report.text,
+    "json": report.as_json,
+    "plugin": report.plugin,
+}
+_ALARM_TIMEOUT_S = 30.0
+
+
+class _Outcome(msgspec.Struct, frozen=True, kw_only=True):
+    findings: tuple[Judgement, ...]
+    unconfirmed: tuple[Judgement, ...]
+    seen: Observation
+
+    @property
+    def state(self) -> PluginState:
+        return worst(self.findings)
+
+
+@click.command()
+@click.option(
+    "--config",
+    default=detector_file.FILE_DEFAULT,
+    show_default=True,
+    help="The file that says which cluster to check (TOML).",
+)
+@click.option("--watch", is_flag=True, help="Repeat the check, and print only changes.")
+@click.option(
+    "--output", type=click.Choice(sorted(_SHOW)), default="text", show_default=True, help="The format of the output."
+)
+@click.option(
+    "--metrics", type=click.Path(dir_okay=False), help="Write Prometheus metrics to this file after each check."
+)
+@click.option("--check", is_flag=True, help="Only say whether the file is valid.")
+@click.option("--example", is_flag=True, help="Print an example of the file.")
+def detect(config: str, watch: bool, output: str, metrics: str | None, check: bool, example: bool) -> int:
+    """Check from outside whether a cluster is split into two parts.
+
+    It works for quorate and for other cluster software."""
+    if example:
+        click.echo(detector_file.EXAMPLE, nl=False)
+        return 0
+    try:
+        file = load(Path(config))
+    except (SettingsError, OSError) as error:
+        click.echo(_sentence(error, config), err=True)
+        return int(PluginState.UNKNOWN)
+    if check:
+        click.echo(f"{config}: {len(file.nodes)} nodes, {len(file.addresses)} addresses: can be used")
+        return 0
+    try:
+        return asyncio.run(_watch(file, output, metrics) if watch else _once(file, output, metrics))
+    except KeyboardInterrupt:
+        return 130
+
+
+def load(path: Path) -> detector_file.DetectorFile:
+    """Read the detector's file. Raises SettingsError, OSError."""
+    with open(path, "rb") as file:
+        return detector_file.parse(file.read((1 << 20) + 1), str(path))
+
+
+async def _once(file: detector_file.DetectorFile, output: str, metrics: str | None) -> int:
+    """Looks until what is seen is confirmed, at most twice as often as it takes when nothing changes meanwhile; what has come
+    and gone all that time is told as it is."""
+    looker, confirmation = Prober(file), Confirmation(file.confirm)
+    for _ in range(2 * file.confirm):
+        outcome = await _look(looker, confirmation)
+        if not confirmation.is_waiting:
+            break
+        await asyncio.sleep(file.confirm_pause_ms / 1000)
+    outcome = msgspec.structs.replace(outcome, findings=outcome.findings + outcome.unconfirmed)
+    click.echo(_SHOW[output](outcome.findings, outcome.seen))
+    _write_metrics(metrics, outcome)
+    return int(outcome.state)
+
+
+async def _watch(file: detector_file.DetectorFile, output: str, metrics: str | None) -> int:
+    looker, confirmation = Prober(file), Confirmation(file.confirm)
+    told: object = None
+    state = PluginState.OK
+    ended = asyncio.Event()
+    for number in (signal.SIGINT, signal.SIGTERM):
+        asyncio.get_running_loop().add_signal_handler(number, ended.set)
+    while not ended.is_set():
+        outcome = await _look(looker, confirmation)
+        if outcome.findings or not outcome.unconfirmed:  # else it may be all well, or not
+            keys = {finding.key for finding in outcome.findings}
+            if keys != told:
+                told = keys
+                click.echo(_SHOW[output](outcome.findings, outcome.seen))
+            _write_metrics(metrics, outcome)
+            if outcome.state is not state and file.alarm:
+                await _alarm(file.alarm, outcome)
+            state = outcome.state
+        pause_ms = file.confirm_pause_ms if confirmation.is_waiting else file.interval_ms
+        try:
+            async with asyncio.timeout(pause_ms / 1000):
+                await ended.wait()
+        except TimeoutError:
+            continue
+    return int(state)
+
+
+async def _look(looker: Prober, confirmation: Confirmation) -> _Outcome:
+    look = await looker.look()
+    confirmation.take(judge(look.seen))
+    findings = (*confirmation.told, *look.mismatches)
+    return _Outcome(findings=findings, unconfirmed=confirmation.unconfirmed, seen=look.seen)
+
+
+async def _alarm(argv: Sequence[str], outcome: _Outcome) -> None:
+    name = outcome.state.name.lower().replace("_", "-")
+    environment = {"QUORATE_DETECT_STATE": name, "QUORATE_DETECT_TEXT": report.plugin(outcome.findings, outcome.seen)}
+    try:
+        ended = await ProbePrograms().run(argv, _ALARM_TIMEOUT_S, environment)
+    except ProbeError as error:
+        click.echo(f"the alarm was not told: {error}", err=True)
+        return
+    if ended.code:
+        click.echo(f"the alarm was not told: {argv[0]}: exit {ended.code}", err=True)
+
+
+def _write_metrics(path: str | None, outcome: _Outcome) -> None:
+    """Write the file of metrics, whole or not at all: who reads it sees the former or the new one."""
+    if path is None:
+        return
+    try:
+        metrics = report.metrics(outcome.findings, outcome.seen, clock.wall()).encode()
+        atomic_file.write(Path(path), metrics, 0o644, durable=False, is_masked=True)
+    except OSError as error:
+        click.echo(f"{path}: the metrics cannot be written: {error.strerror}", err=True)
+
+
+def _sentence(error: Exception, config: str) -> str:
+    if isinstance(error, OSError):
+        return f"{config}: cannot be read: {error.strerror}; `quorate detect --example` prints one to begin with"
+    return str(error)

@@ -1,0 +1,78 @@
+"""`quorate doctor [--config FILE] [--cib FILE] [--json | --brief | --codes]`."""
+
+from __future__ import annotations
+
+import os
+import shutil
+
+import click
+
+from quorate.base.locations import config_path
+from quorate.core.doctor import CODES, examine, meaning
+from quorate.model.cib import Cib, CibError
+from quorate.model.masked_urls import mask_urls
+from quorate.model.settings import SettingsError
+from quorate.model.words import in_words
+from quorate.tools.doctor import text
+from quorate.tools.doctor.gathering import gather
+from quorate.tools.invocation import from_process
+from quorate.tools.staging import CONFIG_HELP
+from quorate.tools.terminal import paint
+
+
+@click.command(
+    context_settings={"help_option_names": ["-h", "--help"]},
+    epilog="Exit codes, as for monitoring plugins: 0 no problems; 1 warnings or advice; 2 unsafe, or this node cannot run; 3 some checks "
+    "were not possible.",
+)
+@click.option("--config", type=click.Path(dir_okay=False), help=CONFIG_HELP)
+@click.option(
+    "--cib",
+    "file",
+    metavar="FILE",
+    help="Check the configuration in this file ('-': standard input) instead of the cluster's.",
+)
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@click.option("--brief", is_flag=True, help="Print the result and the codes in one line, for monitoring.")
+@click.option("--codes", is_flag=True, help="List all possible findings.")
+def doctor(config: str | None, file: str | None, as_json: bool, brief: bool, codes: bool) -> int:
+    """Show what this cluster needs to be safe, and what to do.
+
+    You can run it before the first start, too. If you decide to live with a finding, write its code and your reason under
+    [doctor.accepted] in quorate.toml."""
+    if codes:
+        width = max(map(len, CODES))
+        click.echo("\n".join(f"{code:<{width}}  {in_words(meaning(code))}" for code in CODES))
+        return 0
+    try:
+        gathered = gather(config_path(config), None if file is None else _read(file), os.environ)
+    except SettingsError as error:
+        for mistake in error.mistakes:
+            click.echo(f"error: {mistake}", err=True)
+        click.echo("UNKNOWN: the settings cannot be read, so nothing else was looked at")
+        return text.UNSEEN
+    except (OSError, CibError) as error:
+        named = isinstance(error, OSError) and error.strerror is None  # one of ours
+        click.echo(
+            f"error: {error}" if named else f"error: {file}: {getattr(error, 'strerror', None) or error}", err=True
+        )
+        click.echo("UNKNOWN: there is no configuration to judge")
+        return text.UNSEEN
+    diagnosis = examine(gathered.facts)
+    if as_json:
+        click.echo(mask_urls(text.as_json(diagnosis, gathered)))
+    elif brief:
+        codes_found = " ".join(dict.fromkeys(finding.code for finding in diagnosis.findings))
+        click.echo(text.verdict(diagnosis, gathered) + (f" ({codes_found})" if codes_found else ""))
+    else:
+        call = from_process("quorate", [])
+        width = min(140, shutil.get_terminal_size((text.WIDTH, 24)).columns) if call.out_is_tty else text.WIDTH
+        told = text.text(diagnosis, gathered, width)
+        told = mask_urls(told)
+        click.echo(paint(told, text.COLOURS) if call.wants_colours else told)
+    return text.exit_code(diagnosis, gathered)
+
+
+def _read(file: str) -> Cib:
+    """Read a CIB from a file. Raises OSError, CibError."""
+    return Cib.parse(from_process("quorate", []).read_file(file))

@@ -1,0 +1,154 @@
+"""`quorate dot`: a picture of a transition, as text for graphviz or as SVG.
+
+The SVG needs no other program: actions stand in rows, each below everything it waits for, ordered within its row by the
+middle of what it waits for; an arrow that another path implies is left out.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+from html import escape
+
+import click
+
+from quorate.core.scheduler import schedule
+from quorate.model.graph import Action, ActionKind, Graph
+from quorate.tools.explain.command import moment, read_cib
+from quorate.tools.failure import CommandFailed
+from quorate.tools.invocation import from_process
+from quorate.tools.simulate.summary import dot as for_graphviz
+from quorate.tools.staging import document
+
+ACTIONS_MAX = 2000  # more make no picture
+_WIDTH_PER_LETTER, _HEIGHT, _GAP, _ROW = 7, 26, 16, 70
+_FILL = {ActionKind.RESOURCE: "#dff0d8", ActionKind.PSEUDO: "#f5f5f5", ActionKind.CLUSTER: "#f2dede"}
+
+
+def label(action: Action) -> str:
+    return f"{action.key} {action.node}" if action.node else action.key
+
+
+def waits(graph: Graph) -> dict[int, tuple[int, ...]]:
+    """Action -> what it waits for, implied arrows left out. A graph has no cycle, so the reach of each is finite."""
+    inputs: dict[int, tuple[int, ...]] = {}
+    known = {action.id for synapse in graph.synapses for action in synapse.actions}
+    for synapse in graph.synapses:
+        for action in synapse.actions:
+            inputs[action.id] = tuple(sorted({number for number in synapse.inputs if number in known}))
+    order = _sorted(inputs)
+    reach: dict[int, set[int]] = {}
+    kept: dict[int, tuple[int, ...]] = {}
+    for number in order:
+        behind: set[int] = set()
+        for first in inputs[number]:
+            behind |= reach[first]
+        kept[number] = tuple(first for first in inputs[number] if first not in behind)
+        reach[number] = behind | set(inputs[number])
+    return kept
+
+
+def _sorted(inputs: dict[int, tuple[int, ...]]) -> list[int]:
+    """What is waited for first."""
+    left = {number: len(firsts) for number, firsts in inputs.items()}
+    after: dict[int, list[int]] = {}
+    for number, firsts in inputs.items():
+        for first in firsts:
+            after.setdefault(first, []).append(number)
+    ready = sorted(number for number, count in left.items() if not count)
+    found: list[int] = []
+    while ready:
+        number = ready.pop(0)
+        found.append(number)
+        for then in after.get(number, ()):
+            left[then] -= 1
+            if not left[then]:
+                ready.append(then)
+    return found
+
+
+def svg(graph: Graph) -> str:
+    actions = {action.id: action for synapse in graph.synapses for action in synapse.actions}
+    arrows = waits(graph)
+    level: dict[int, int] = {}
+    for number in arrows:
+        level[number] = max((level[first] + 1 for first in arrows[number]), default=0)
+    rows: list[list[int]] = [[] for _ in range(max(level.values(), default=-1) + 1)]
+    for number in arrows:
+        rows[level[number]].append(number)
+    middle: dict[int, float] = {}
+    boxes: dict[int, tuple[float, float, float]] = {}  # x, y, width
+    widest = 200.0
+    for depth, row in enumerate(rows):
+        row.sort(
+            key=lambda number: (
+                sum(middle[first] for first in arrows[number]) / len(arrows[number]) if arrows[number] else 0.0,
+                label(actions[number]),
+            )
+        )
+        x = float(_GAP)
+        for number in row:
+            width = float(_WIDTH_PER_LETTER * len(label(actions[number])) + 14)
+            boxes[number] = (x, depth * _ROW + _GAP, width)
+            middle[number] = x + width / 2
+            x += width + _GAP
+        widest = max(widest, x)
+    height = max(len(rows), 1) * _ROW + _GAP
+    parts = [
+        f'<svg xmlns="http://www.w3.org/2000/svg" width="{widest:.0f}" height="{height}" font-family="monospace" font-size="11">',
+        '<defs><marker id="a" viewBox="0 0 8 8" refX="8" refY="4" markerWidth="7" markerHeight="7" orient="auto">'
+        '<path d="M0,0 L8,4 L0,8 z" fill="#777"/></marker></defs>',
+    ]
+    for number, firsts in arrows.items():
+        tx, ty, tw = boxes[number]
+        for first in firsts:
+            fx, fy, fw = boxes[first]
+            parts.append(
+                f'<path d="M{fx + fw / 2:.1f},{fy + _HEIGHT:.1f} L{tx + tw / 2:.1f},{ty:.1f}" stroke="#777" fill="none" '
+                'marker-end="url(#a)"/>'
+            )
+    for number, (x, y, width) in boxes.items():
+        action = actions[number]
+        dashed = ' stroke-dasharray="4"' if action.kind is ActionKind.PSEUDO else ""
+        parts.append(
+            f'<g><title>{escape(label(action))}</title><rect x="{x:.1f}" y="{y:.1f}" width="{width}" height="{_HEIGHT}" '
+            f'rx="5" fill="{_FILL[action.kind]}" stroke="#555"{dashed}/>'
+            f'<text x="{x + 7:.1f}" y="{y + 17:.1f}">{escape(label(action))}</text></g>'
+        )
+    return "\n".join([*parts, "</svg>"]) + "\n"
+
+
+@click.command(context_settings={"help_option_names": ["-h", "--help"]})
+@click.option("--svg", "as_svg", is_flag=True, help="Print an SVG picture. This needs no other program.")
+@click.option(
+    "-x", "--xml-file", "file", help="Use the CIB in this file instead of the cluster's ('-': standard input)."
+)
+@click.option("-o", "--output", help="Write to this file instead of standard output.")
+def dot(as_svg: bool, file: str | None, output: str | None) -> None:
+    """Draw the actions that the cluster would do now, as text for graphviz or as SVG."""
+    call = from_process("quorate", [])
+    try:
+        root = read_cib(call, file)
+    except CommandFailed as failure:
+        click.echo(f"quorate: {failure.message}", err=True)
+        sys.exit(failure.code)
+    done = schedule(root, moment(call, root, file))
+    if as_svg and len(done.graph.synapses) > ACTIONS_MAX:
+        click.echo(
+            f"quorate: {len(done.graph.synapses)} actions make no picture (at most {ACTIONS_MAX}); without --svg the "
+            "graph comes as text",
+            err=True,
+        )
+        sys.exit(1)
+    text = svg(done.graph) if as_svg else for_graphviz(done)
+    try:
+        if output is None:
+            document(text.encode())
+        else:
+            with open(call.path(output), "w", encoding="utf-8") as stream:
+                stream.write(text)
+    except BrokenPipeError:
+        os._exit(141)
+    except OSError as error:
+        click.echo(f"quorate: {output}: {error.strerror}", err=True)
+        sys.exit(73)

@@ -1,0 +1,18 @@
+"""`quorate fronts`: start the process that serves exported volumes."""
+
+from __future__ import annotations
+
+import click
+
+from quorate.host.volume_export.keeper import start_keeper
+
+
+@click.command()
+@click.option("--foreground", is_flag=True, help="Stay in the foreground. Do not restart after a failure.")
+def fronts(foreground: bool) -> int:
+    """Serve the volumes that two controllers export.
+
+    The agent ocf:quorate:VolumeFront starts this command. You do not need to run it. It returns when agents can use it, and ends after the
+    last volume was stopped.
+    """
+    return start_keeper(foreground)

@@ -1,0 +1,224 @@
+"""`quorate init`: what a first quorate.toml looks like. What the file may say is decided in `model.settings`."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+import click
+
+from quorate.base.locations import config_path
+from quorate.model.files.toml import toml_text
+from quorate.model.settings import BAUD_RATES, SerialLink, Settings, SettingsError, UdpLink
+from quorate.model.words import in_words
+from quorate.tools.failure import Exit, fail
+from quorate.tools.installation.places import start_command
+from quorate.tools.node_files import write_whole
+from quorate.tools.setup import corosync
+from quorate.tools.setup.check import examine_address
+
+EXAMPLE = "quorate init --cluster web --node n1=10.0.0.1 --node n2=10.0.0.2"
+
+
+@click.command()
+@click.option("--cluster", help="The name of the cluster.")
+@click.option(
+    "--node",
+    "nodes",
+    multiple=True,
+    metavar="NAME=ADDRESS[,ADDRESS...]",
+    help="A node and its address in each network. Use the option once for each node, in the order of the node ids.",
+)
+@click.option(
+    "--serial",
+    "serials",
+    multiple=True,
+    metavar="NODE=DEVICE,NODE=DEVICE",
+    help="A serial link: a null-modem cable between two nodes.",
+)
+@click.option(
+    "--this", "this", metavar="NAME", help="The name of this node. Default: `uname -n`, if it is one of the nodes."
+)
+@click.option("--port", type=int, default=5405, show_default=True, help="The UDP port of the links.")
+@click.option(
+    "--token-ms",
+    type=int,
+    default=1000,
+    show_default=True,
+    help="After how many milliseconds without a heartbeat a node is lost.",
+)
+@click.option("--baud", type=click.Choice([str(rate) for rate in BAUD_RATES]), default="115200", show_default=True)
+@click.option("--engine", type=click.Choice(["heartbeat", "corosync"]), default="heartbeat", show_default=True)
+@click.option(
+    "--corosync-conf",
+    metavar="PATH",
+    help="With --engine corosync: Corosync's file. Default: /etc/corosync/corosync.conf.",
+)
+@click.option("--key-file", help="The path of the key file.")
+@click.option("--state-dir", help="The directory for data that must survive a reboot.")
+@click.option("--run-dir", help="The directory for sockets.")
+@click.option(
+    "--config",
+    "config",
+    metavar="PATH",
+    help="The quorate.toml to write. Default: $QUORATE_CONFIG, else the file in /etc/quorate.",
+)
+@click.option("--force", is_flag=True, help="Replace an existing file.")
+def init(
+    cluster: str | None,
+    nodes: tuple[str, ...],
+    serials: tuple[str, ...],
+    this: str | None,
+    port: int,
+    token_ms: int,
+    baud: str,
+    engine: str,
+    corosync_conf: str | None,
+    key_file: str | None,
+    state_dir: str | None,
+    run_dir: str | None,
+    config: str | None,
+    force: bool,
+) -> int:
+    """Write the first quorate.toml of a cluster.
+
+    With --engine corosync, it also writes Corosync's file and key."""
+    if not cluster or not nodes:
+        return fail(Exit.USAGE, f"name the cluster and each node with its address, as in: {EXAMPLE}")
+    target = config_path(config)
+    if target.exists() and not force:
+        return fail(Exit.EXISTS, f"{target} exists; use --force to replace it, or --config to write another")
+    try:
+        members = [_parse_node(text) for text in nodes]
+        cables = [_parse_serial(text) for text in serials]
+    except ValueError as error:
+        return fail(Exit.USAGE, str(error))
+    names = [name for name, _ in members]
+    if this and this not in names:
+        return fail(Exit.USAGE, f"--this {this}: no such node; the nodes are {', '.join(names)}")
+    this = this or os.uname().nodename
+    if this not in names:
+        return fail(
+            Exit.USAGE,
+            f"this machine's name, {this}, is not one of the nodes; say which one it is with --this " + "|".join(names),
+        )
+    places = {"key_file": key_file, "state_dir": state_dir, "run_dir": run_dir}
+    text = first_configuration(
+        cluster=cluster,
+        this=this,
+        members=members,
+        cables=cables,
+        port=port,
+        token_ms=token_ms,
+        baud=int(baud),
+        places={name: value for name, value in places.items() if value},
+        engine=engine,
+    )
+    try:
+        settings = Settings.parse(text, str(target))
+    except SettingsError as error:
+        for mistake in error.mistakes:
+            click.echo(f"error: {mistake.key}: {in_words(mistake.advice)}", err=True)
+        return Exit.CONFIG
+    if engine == "corosync":
+        code = corosync.write(settings, Path(corosync_conf) if corosync_conf else None, force)
+        if code:
+            return code
+    try:
+        write_whole(target, text, mode=0o644)
+    except OSError as error:
+        return fail(Exit.CANTCREAT, f"{target} cannot be written ({error.strerror}); run as root or use --config")
+    click.echo(f"{target}: written for node {this} of cluster {cluster}.")
+    for warning in (*settings.warnings(), *_strange_addresses(settings)):
+        click.echo(f"warning: {warning}")
+    click.echo("Next, in this order:")
+    for number, step in enumerate(_next_steps(settings), start=1):
+        click.echo(f"  {number}. {step}")
+    return Exit.OK
+
+
+def _strange_addresses(settings: Settings) -> Iterator[str]:
+    """Warnings of addresses that this node has in the file and the machine has not: an error of typing, or a file that is written
+    elsewhere."""
+    for link in settings.links:
+        if isinstance(link, UdpLink) and (address := link.addresses.get(settings.node)):
+            for problem in examine_address(link.name, address, 0, lambda _address, _port: False):
+                yield f"link {link.name}: {in_words(problem.said)}"
+
+
+def _next_steps(settings: Settings) -> Iterator[str]:
+    if settings.engine == "heartbeat" and not Path(settings.key_file).exists():
+        yield "quorate keygen      on this node: the cluster's key"
+    if len(settings.nodes) > 1:
+        if settings.engine == "heartbeat" and any(not isinstance(link, SerialLink) for link in settings.links):
+            yield "quorate invite      on this node: prints what to type on the others: it brings them this file and the key"
+        else:
+            yield "copy this file (and the key) to the other nodes, and change `node = ...` there"
+    yield "quorate doctor      on each node: what is missing to run, and to be safe"
+    yield f"{start_command():<18}  on each node; then `quorate doctor` again: fencing is configured in the running cluster"
+
+
+def first_configuration(
+    *,
+    cluster: str,
+    this: str,
+    members: Sequence[tuple[str, Sequence[str]]],
+    cables: Sequence[dict[str, str]],
+    port: int,
+    token_ms: int,
+    baud: int,
+    places: dict[str, str],
+    engine: str = "heartbeat",
+) -> str:
+    """The text of a new file. Ids are written out, 1, 2, ..., so that a change of address changes nobody's id."""
+    lines = [
+        f"cluster = {toml_text(cluster)}",
+        f"node = {toml_text(this)}  # the only line that differs from node to node",
+    ]
+    lines += [f"{name} = {toml_text(value)}" for name, value in places.items()]
+    if engine != "heartbeat":
+        lines.append(f"engine = {toml_text(engine)}")
+    lines.append(f"token_ms = {token_ms}")
+    if len(members) == 2:
+        lines += ["", "[quorum]", "two_node = true  # one of two may go on alone once the other is fenced"]
+    for number, (name, _) in enumerate(members, start=1):
+        lines += ["", "[[nodes]]", f"name = {toml_text(name)}", f"id = {number}"]
+    for network in range(max((len(addresses) for _, addresses in members), default=0)):
+        table = {name: addresses[network] for name, addresses in members if network < len(addresses)}
+        lines += [
+            "",
+            "[[links]]",
+            f'name = "net{network}"',
+            'kind = "udp"',
+            f"port = {port}",
+            f"addresses = {_inline(table)}",
+        ]
+    for number, cable in enumerate(cables):
+        lines += [
+            "",
+            "[[links]]",
+            f'name = "ser{number}"',
+            'kind = "serial"',
+            f"baud = {baud}",
+            f"devices = {_inline(cable)}",
+        ]
+    return "\n".join(lines) + "\n"
+
+
+def _parse_node(text: str) -> tuple[str, list[str]]:
+    name, equals, addresses = text.partition("=")
+    if not equals or not name or not addresses:
+        raise ValueError(f"--node {text}: write NAME=ADDRESS, with more addresses after commas")
+    return name.strip(), [address.strip() for address in addresses.split(",")]
+
+
+def _parse_serial(text: str) -> dict[str, str]:
+    ends = dict(part.strip().split("=", 1) for part in text.split(",") if "=" in part)
+    if len(ends) != 2:
+        raise ValueError(f"--serial {text}: write NODE=DEVICE,NODE=DEVICE with the two ends of the cable")
+    return ends
+
+
+def _inline(table: dict[str, str]) -> str:
+    return "{ " + ", ".join(f"{toml_text(key)} = {toml_text(value)}" for key, value in table.items()) + " }"

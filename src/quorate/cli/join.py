@@ -1,0 +1,342 @@
+"""`quorate join`: this machine becomes a node with the files of one that has called `quorate invite`.
+
+`judge` decides which node it is, what its quorate.toml says and what is against writing it; that is told to the other side before
+the key is given. What a file held before stays beside it as NAME.old. Nothing is started.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import sys
+import time
+from collections.abc import Callable, Iterator, Mapping
+from pathlib import Path
+
+import click
+import msgspec
+
+from quorate.base.handshake import Forged
+from quorate.base.locations import config_path
+from quorate.model.messages import enrolment
+from quorate.model.settings import Settings, SettingsError
+from quorate.tools.enrolment.keys import files, marks_at, place_of
+from quorate.tools.enrolment.talk import SECONDS, OtherVersion, Talk, TalkBroken
+from quorate.tools.failure import CommandFailed, Exit
+from quorate.tools.installation.places import start_command
+from quorate.tools.node_files import is_local, is_running, read_settings, write_whole
+from quorate.tools.when import CLOCK_MS_MAX, time_words
+
+_LINE_MAX = 1000  # characters of standard input
+
+
+class JoinPlan(msgspec.Struct, frozen=True, kw_only=True):
+    """What will be written. `former`: the settings of another cluster that are replaced."""
+
+    settings: Settings
+    text: str
+    former: Settings | None = None
+
+
+class Wishes(msgspec.Struct, frozen=True, kw_only=True):
+    """How the command was called. `places`: key_file, state_dir, run_dir, where they are not as on the other node."""
+
+    target: Path
+    node: str = ""
+    places: Mapping[str, str]
+    force: bool = False
+
+
+def judge(offered: enrolment.Configuration, wishes: Wishes, is_local: Callable[[str], bool], uname: str) -> JoinPlan:
+    """Judge an offered configuration, and plan what to write. Raises CommandFailed with what is against it."""
+    try:
+        source = Settings.parse(offered.text, "quorate.toml of the other node")
+        node = wishes.node or _node_here(source, offered.invited, is_local, uname)
+        if source.id_of(node) is None:
+            names = ", ".join(each.name for each in source.nodes)
+            raise CommandFailed(Exit.NOSUCH, f"{node} is no node of cluster {source.cluster}, which has {names}")
+        text = enrolment.text_for(offered.text, {"node": node, **wishes.places})
+        settings = Settings.parse(text, str(wishes.target))
+    except SettingsError as error:
+        raise CommandFailed(
+            Exit.CONFIG,
+            f"the other node's file cannot be used here (is quorate of the same version?): {error.mistakes[0]}",
+        ) from None
+    except ValueError as error:
+        raise CommandFailed(Exit.CONFIG, f"in the other node's quorate.toml {error}; correct it there") from None
+    assert settings.node == node and settings.digest() == source.digest()
+    for path in (wishes.target, place_of(settings)):
+        if not _can_be_written(path):
+            raise CommandFailed(
+                Exit.CANTCREAT, f"{path} cannot be written by this user; run as root, or name another place"
+            )
+    former = _former(wishes.target)
+    if former is not None and former.cluster != settings.cluster and is_running(former):
+        raise CommandFailed(Exit.EXISTS, f"this node runs in cluster {former.cluster}; `quorate stop` it first")
+    against = list(_of_another(settings, wishes.target, former, offered.keys))
+    if against and not wishes.force:
+        raise CommandFailed(Exit.EXISTS, f"{'; '.join(against)}: --force replaces that (and keeps it as *.old)")
+    return JoinPlan(
+        settings=settings, text=text, former=former if former and former.cluster != settings.cluster else None
+    )
+
+
+def check_clock(offered: enrolment.Configuration, wall_ms: int) -> None:
+    """Compare this machine's clock with the cluster's. Raises CommandFailed where the two clocks are so far apart that histories and
+    certificates make no sense."""
+    apart = abs(offered.wall_ms - wall_ms) if offered.wall_ms else 0
+    if apart > CLOCK_MS_MAX:
+        raise CommandFailed(
+            Exit.CONFIG,
+            f"this machine's clock is {time_words(apart)} {'behind' if offered.wall_ms > wall_ms else 'ahead of'} the cluster's; set it "
+            "(`timedatectl set-ntp true`) and type the line again",
+        )
+
+
+def _node_here(source: Settings, invited: tuple[str, ...], is_local: Callable[[str], bool], uname: str) -> str:
+    found = enrolment.nodes_here(source, invited, is_local)
+    if len(found) == 1:
+        return found[0]
+    if uname in found:
+        return uname
+    names = "|".join(found or invited)
+    what = (
+        f"has the addresses of {' and '.join(found)}"
+        if found
+        else f"has no address of {' or '.join(invited) or 'any invited node'}"
+    )
+    raise CommandFailed(Exit.USAGE, f"this machine {what}; say which node it is with --node {names}")
+
+
+def _former(target: Path) -> Settings | None:
+    try:
+        return read_settings(target)
+    except SettingsError:
+        return None
+
+
+def _of_another(settings: Settings, target: Path, former: Settings | None, keys: tuple[str, ...]) -> Iterator[str]:
+    """What is there and does not belong to this cluster."""
+    if former is not None and former.cluster != settings.cluster:
+        yield f"{target} is of cluster {former.cluster}"
+    elif former is None and os.path.lexists(target):
+        yield f"{target} exists and is no usable configuration"
+    key_file = place_of(settings)
+    if os.path.lexists(key_file) and not set(marks_at(settings)) & set(keys):
+        yield f"{key_file} holds another key than the cluster's"
+
+
+def _can_be_written(path: Path) -> bool:
+    directory = next(parent for parent in path.absolute().parents if parent.exists())
+    return directory.is_dir() and os.access(directory, os.W_OK | os.X_OK)
+
+
+def write(plan: JoinPlan, key: str, target: Path) -> None:
+    """The key first, so that a configuration never stands without it. Raises OSError, and ValueError for what is no key."""
+    for path, content, mode in (*files(plan.settings, key), (target, plan.text.encode(), 0o644)):
+        if path.is_file() and path.read_bytes() != content:
+            old = path.with_name(f"{path.name}.old")
+            old.unlink(missing_ok=True)
+            os.link(path, old)
+        write_whole(path, content, mode)
+
+
+class _Elsewhere(Exception):
+    """The code is good for other addresses than the one that this machine came from."""
+
+    def __init__(self, refusal: enrolment.Refusal) -> None:
+        super().__init__(refusal.why)
+        self.addresses = refusal.addresses
+
+
+async def fetch(
+    address: str, port: int, code: bytes, decide: Callable[[enrolment.Configuration], JoinPlan], target: Path
+) -> JoinPlan:
+    """What was written. Raises CommandFailed. A machine with several addresses may have to come from another one."""
+    try:
+        return await _visit(address, port, code, decide, target, "")
+    except _Elsewhere as refused:
+        own = next((each for each in refused.addresses if (":" in each) == (":" in address) and is_local(each)), "")
+        if not own:
+            raise CommandFailed(Exit.UNAVAILABLE, str(refused)) from None
+    try:
+        return await _visit(address, port, code, decide, target, own)
+    except _Elsewhere as refused:
+        raise CommandFailed(Exit.UNAVAILABLE, str(refused)) from None
+
+
+async def _visit(
+    address: str, port: int, code: bytes, decide: Callable[[enrolment.Configuration], JoinPlan], target: Path, own: str
+) -> JoinPlan:
+    """Connect to the inviting node, and fetch the files. `own`: the address to come from; "": as the kernel chooses."""
+    place = f"{address} port {port}"
+    try:
+        async with asyncio.timeout(SECONDS):
+            try:
+                reader, writer = await asyncio.open_connection(address, port, local_addr=(own, 0) if own else None)
+            except OSError as error:
+                raise CommandFailed(
+                    Exit.DISCONNECT,
+                    f"{place} cannot be reached ({error.strerror or error}); is the invitation over? See `quorate invite` there",
+                ) from None
+            try:
+                return await _converse(Talk(reader, writer), place, code, decide, target)
+            finally:
+                writer.close()
+    except TimeoutError:
+        raise CommandFailed(Exit.TIMEOUT, f"{place} does not answer; see whether a firewall is between") from None
+    except Forged:
+        raise CommandFailed(
+            Exit.INSUFFICIENT_PRIV, f"what answers at {place} does not know the code; nothing was written"
+        ) from None
+    except TalkBroken as error:
+        raise CommandFailed(Exit.PROTOCOL, f"{place}: {error}; nothing was written") from None
+
+
+async def _converse(
+    talk: Talk, place: str, code: bytes, decide: Callable[[enrolment.Configuration], JoinPlan], target: Path
+) -> JoinPlan:
+    try:
+        await talk.join(code)
+        await talk.send(enrolment.Proof())
+        offered = await talk.receive(enrolment.Configuration)
+    except OtherVersion:
+        raise
+    except TalkBroken:
+        raise CommandFailed(
+            Exit.INSUFFICIENT_PRIV,
+            f"{place} has not accepted the code; type the line again as `quorate invite` shows it there",
+        ) from None
+    if isinstance(offered, enrolment.Refusal):
+        raise _Elsewhere(offered)
+    try:
+        plan = decide(offered)
+    except CommandFailed as failure:
+        await _tell(talk, _refusal(failure.message))
+        raise
+    await talk.send(enrolment.Choice(node=plan.settings.node))
+    key = await talk.receive(enrolment.Key)
+    if isinstance(key, enrolment.Refusal):
+        raise CommandFailed(Exit.NOSUCH, key.why)
+    try:
+        write(plan, key.text, target)
+    except ValueError as error:
+        await _tell(talk, _refusal(str(error)))
+        raise CommandFailed(Exit.PROTOCOL, f"{place}: {error}; nothing was written") from None
+    except OSError as error:
+        problem = f"{error.filename2 or error.filename or target} cannot be written ({error.strerror})"
+        await _tell(talk, _refusal(problem))
+        raise CommandFailed(Exit.CANTCREAT, f"{problem}; mend that, and invite this node again") from None
+    await _tell(talk, enrolment.Written())
+    return plan
+
+
+def _refusal(why: str) -> enrolment.Refusal:
+    """A refusal with as much of the reason as the other side takes."""
+    return enrolment.Refusal(why=why.encode()[: enrolment.REQUEST_BYTES_MAX // 2].decode(errors="ignore"))
+
+
+async def _tell(talk: Talk, message: enrolment.Message) -> None:
+    """What happened here is as it is, whether the other side still hears it or not."""
+    with contextlib.suppress(TalkBroken):
+        await talk.send(message)
+
+
+@click.command()
+@click.argument("address", required=False)
+@click.argument("code", required=False)
+@click.option(
+    "--node",
+    default="",
+    metavar="NAME",
+    help="The name of this node. Default: the node that has an address of this machine.",
+)
+@click.option(
+    "--port",
+    type=click.IntRange(1, 65535),
+    default=enrolment.PORT,
+    show_default=True,
+    help="The TCP port on which `quorate invite` listens.",
+)
+@click.option("--key-file", help="The path of the key file. Default: the same as on the other node.")
+@click.option(
+    "--state-dir", help="The directory for data that must survive a reboot. Default: the same as on the other node."
+)
+@click.option("--run-dir", help="The directory for sockets. Default: the same as on the other node.")
+@click.option(
+    "--config",
+    metavar="PATH",
+    help="The quorate.toml to write. Default: $QUORATE_CONFIG, else the file in /etc/quorate.",
+)
+@click.option("--force", is_flag=True, help="Replace the files of another cluster.")
+def join(
+    address: str | None,
+    code: str | None,
+    node: str,
+    port: int,
+    key_file: str | None,
+    state_dir: str | None,
+    run_dir: str | None,
+    config: str | None,
+    force: bool,
+) -> int:
+    """Get quorate.toml and the key from a node where `quorate invite` runs.
+
+    ADDRESS is the address of that node. `quorate invite` shows the code there. This command asks you for the code, or reads it from
+    standard input. Do not give it as an argument: every user of this machine could see it."""
+    given = {"key_file": key_file, "state_dir": state_dir, "run_dir": run_dir}
+    places = {name: os.path.abspath(value) for name, value in given.items() if value}
+    wishes = Wishes(target=config_path(config), node=node, places=places, force=force)
+    try:
+        if not address:
+            raise CommandFailed(
+                Exit.USAGE, "`quorate invite`, on a node that has its files, prints the line to type here"
+            )
+        if code:
+            click.echo(
+                "warning: every user of this machine can see a code in a command line; leave it out, and it is asked for",
+                err=True,
+            )
+        try:
+            secret = enrolment.read_code(code or _asked_for())
+        except ValueError as error:
+            raise CommandFailed(Exit.USAGE, str(error)) from None
+
+        def decide(offered: enrolment.Configuration) -> JoinPlan:
+            check_clock(offered, int(time.time() * 1000))
+            return judge(offered, wishes, is_local, os.uname().nodename)
+
+        plan = asyncio.run(fetch(address, port, secret, decide, wishes.target))
+    except CommandFailed as failure:
+        click.echo(f"error: {failure.message}", err=True)
+        return failure.code
+    click.echo(
+        f"{wishes.target} and {place_of(plan.settings)}: written for node {plan.settings.node} of cluster {plan.settings.cluster}."
+    )
+    click.echo("Next, in this order:")
+    for number, step in enumerate(_next_steps(plan), start=1):
+        click.echo(f"  {number}. {step}")
+    return Exit.OK
+
+
+def _asked_for() -> str:
+    """Read the code from the terminal, which does not show it, or else the first line of standard input. Raises CommandFailed without
+    any."""
+    typed: str = (
+        click.prompt("Code", hide_input=True, err=True) if sys.stdin.isatty() else sys.stdin.readline(_LINE_MAX)
+    )
+    if not typed.strip():
+        raise CommandFailed(
+            Exit.USAGE,
+            "there is no code on standard input; type the one that `quorate invite` (or `crm cluster invite`) shows on the other node",
+        )
+    return typed
+
+
+def _next_steps(plan: JoinPlan) -> Iterator[str]:
+    state = plan.settings.state_dir
+    if plan.former is not None and os.path.isdir(state) and os.listdir(state):
+        yield f"mv {state} {state}.old      what this node knew in cluster {plan.former.cluster} must not come along"
+    yield "quorate check       what this machine still lacks"
+    yield start_command()

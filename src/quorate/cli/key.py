@@ -1,0 +1,128 @@
+"""The commands for keys: `quorate key status` and `quorate key reload` ask this node's engine, on its own socket.
+
+`quorate remote-key` makes the key file of a remote node from the cluster's key.
+"""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+
+import click
+
+from quorate.host import places
+from quorate.host.keys import remote_key_of
+from quorate.host.sockets.exchange import NotRunning, exchange
+from quorate.model import settings
+from quorate.model.engine import control as engine_control
+from quorate.model.files import authkey, remote_key
+from quorate.model.reports import ExitCode
+
+from .wrapper import config_option
+
+_ANSWER_SECONDS = 10
+_FRAME_MAX = 1 << 20
+
+
+class _NoAnswer(Exception):
+    """One sentence."""
+
+
+@click.command()
+@click.argument("what", type=click.Choice(["status", "reload"]))
+@config_option
+def key(what: str, config: str | None) -> int:
+    """Show which key each node has (status), or read this node's key file again (reload)."""
+    try:
+        where = places.places(places.load_settings(places.config_path(config)))
+    except (places.PlaceError, settings.SettingsError) as error:
+        click.echo(str(error), err=True)
+        return ExitCode.CONFIG
+    request = engine_control.KeysReload() if what == "reload" else engine_control.KeysAsked()
+    try:
+        answer = _ask(where.engine_socket, request)
+    except _NoAnswer as error:
+        click.echo(str(error), err=True)
+        return ExitCode.ERROR
+    if isinstance(answer, engine_control.Unsupported):
+        click.echo(answer.cause, err=True)
+        return ExitCode.ERROR
+    for line in report(answer):
+        click.echo(line)
+    if answer.problem:
+        click.echo(f"error: {answer.problem}; the running keys stay in use", err=True)
+        return ExitCode.CONFIG
+    return 0
+
+
+def report(status: engine_control.KeyStatus) -> list[str]:
+    """The state of the keys in words, with what to do next."""
+    newest = status.accepts[0]
+    lines = [f"this node sends with epoch {status.sends} and accepts {' and '.join(map(str, status.accepts))}"]
+    for peer in status.peers:
+        if not peer.is_heard:
+            lines.append(f"{peer.peer} is not heard: it needs the same key file before it can come back")
+        elif peer.holds != newest:
+            lines.append(f"{peer.peer} sends with epoch {peer.sends}; epoch {newest} has not been seen on it")
+        else:
+            lines.append(f"{peer.peer} sends with epoch {peer.sends or peer.holds}")
+    heard = [peer for peer in status.peers if peer.is_heard]
+    if len(status.accepts) == 1:
+        return lines
+    if status.leaving:
+        going = " and ".join(map(str, status.leaving))
+        lines.append(
+            f"epoch {going} is refused as soon as nobody that is heard sends with it: `quorate key reload` where it is used"
+        )
+        return lines
+    if any(peer.holds != newest for peer in heard):
+        lines.append("next: copy the key file to those nodes and run `quorate key reload` there")
+    elif status.sends != newest:
+        lines.append("next: wait a moment; then, or if a node stays away, `quorate keygen --finish`")
+    elif any(peer.sends != newest for peer in heard):
+        lines.append("next: wait a moment; where it stays so, copy the key file there and run `quorate key reload`")
+    else:
+        lines.append("next: `quorate keygen --finish`, copy the file to every node, `quorate key reload` on each")
+    return lines
+
+
+def _ask(path: Path, request: engine_control.ControlRequest) -> engine_control.ControlAnswer:
+    """Ask the engine over its socket. Raises _NoAnswer."""
+    try:
+        answer = exchange(path, engine_control.encode(request), longest=_FRAME_MAX, seconds=_ANSWER_SECONDS)
+        if answer is not None:
+            return engine_control.decode_answer(answer)
+    except NotRunning as error:
+        raise _NoAnswer(str(error)) from None
+    except (OSError, ValueError) as error:
+        raise _NoAnswer(f"{path}: the engine did not answer ({error}); see its log") from None
+    raise _NoAnswer(f"{path}: the engine ended the connection; is this user root?")
+
+
+@click.command("remote-key")
+@click.argument("name")
+@config_option
+def remote_key_command(name: str, config: str | None) -> int:
+    """Print the key file of the remote node NAME.
+
+    NAME is the id of its resource `ocf:pacemaker:remote`, or the `remote-node` of its virtual machine. The file belongs on that machine
+    only, as /etc/quorate/remotekey with mode 0600."""
+    if not name.isprintable() or len(name.split()) != 1 or len(name) > remote_key.NAME_MAX:
+        click.echo(f"error: {name!r} cannot be the name of a node; take letters, digits, - and .", err=True)
+        return ExitCode.USAGE
+    try:
+        chosen = places.load_settings(places.config_path(config))
+        if name in [node.name for node in chosen.nodes]:
+            click.echo(f"error: {name} is a member of the cluster; a remote node needs a name of its own", err=True)
+            return ExitCode.USAGE
+        key = remote_key_of(chosen, name)
+    except (places.PlaceError, settings.SettingsError, authkey.AuthKeyError) as error:
+        click.echo(f"error: {error}", err=True)
+        return ExitCode.CONFIG
+    if sys.stdout.isatty():
+        click.echo(
+            "warning: this is a secret, and the terminal shows it; docs/remote.md has a line that sends it to the machine",
+            err=True,
+        )
+    click.echo(remote_key.render(key), nl=False)
+    return 0

@@ -1,0 +1,149 @@
+"""`quorate keygen`: the cluster's first key, and the steps of its change."""
+
+from __future__ import annotations
+
+import os
+import secrets
+from collections.abc import Sequence
+from pathlib import Path
+
+import click
+
+from quorate.base.locations import config_path
+from quorate.model.files import authkey
+from quorate.model.settings import SettingsError
+from quorate.tools.failure import Exit, fail
+from quorate.tools.node_files import read_keys, read_settings, running_status, write_whole
+
+
+@click.command()
+@click.argument("path", required=False)
+@click.option("--force", is_flag=True, help="Replace an existing key file. The new key has the next epoch.")
+@click.option(
+    "--rotate", is_flag=True, help="Begin to change the key of a running cluster: add the next key to the file."
+)
+@click.option("--finish", is_flag=True, help="End the change of the key: keep only the newer key.")
+def keygen(path: str | None, force: bool, rotate: bool, finish: bool) -> int:
+    """Create the key file of the cluster.
+
+    PATH is the file to write. Default: the key file that quorate.toml names, else /etc/quorate/authkey."""
+    if force + rotate + finish > 1:
+        return fail(Exit.USAGE, "--force, --rotate and --finish do different things: give one of them")
+    try:
+        target = Path(path) if path else _key_path()
+        if not path and _is_corosync():
+            return fail(
+                Exit.USAGE,
+                "the engine of this node is Corosync, whose key is its own: make it with corosync-keygen (`quorate init` has made "
+                "one), the same for all nodes; change it while it runs with `corosync-cfgtool -R`",
+            )
+    except SettingsError as error:
+        for mistake in error.mistakes:
+            click.echo(f"error: {mistake}", err=True)
+        return fail(Exit.CONFIG, "so the place of the key is not known: correct that, or name the key file as PATH")
+    if rotate or finish:
+        return _change_key(target, finish)
+    epoch = 1
+    if target.exists() or target.is_symlink():
+        if not force:
+            return fail(
+                Exit.EXISTS,
+                f"{target} exists; every node needs the same key, so keep it, change it with --rotate, or replace it on all "
+                "nodes after --force",
+            )
+        epoch = _next_epoch(target)
+    key = authkey.AuthKey(epoch=epoch, secret=secrets.token_bytes(authkey.SECRET_BYTES))
+    return _write_keys(
+        target,
+        [key],
+        f"{target}: new key, epoch {epoch}. Every node needs it: `quorate invite` gives it to the others.",
+    )
+
+
+def _change_key(target: Path, finish: bool) -> int:
+    """Begin or finish a change of the key. A file with one key gets the next beside it; at the end the older goes."""
+    try:
+        found = read_keys(target)
+    except authkey.AuthKeyError as error:
+        return fail(Exit.CONFIG, str(error))
+    epochs = " and ".join(str(key.epoch) for key in found)
+    if finish:
+        if len(found) < 2:
+            return fail(Exit.USAGE, f"{target}: no change is under way, there is one key, epoch {epochs}")
+        missing = _why_not_finish(target, found[0].epoch)
+        if missing:
+            return fail(Exit.TEMPFAIL, f"{target}: {missing}")
+        return _write_keys(
+            target,
+            [found[0]],
+            f"{target}: epoch {found[0].epoch} only. Copy it to every node and run `quorate key reload` there; `quorate key "
+            "status` shows when the former key is refused.",
+        )
+    if len(found) > 1:
+        return fail(
+            Exit.EXISTS,
+            f"{target}: a change is under way, there are keys of epoch {epochs}; copy the file to every node, `quorate key "
+            "reload` on each, and end it with --finish",
+        )
+    epoch = authkey.next_epoch(found[0].epoch)
+    key = authkey.AuthKey(epoch=epoch, secret=secrets.token_bytes(authkey.SECRET_BYTES))
+    return _write_keys(
+        target,
+        [key, found[0]],
+        f"{target}: next key, epoch {epoch}, beside epoch {found[0].epoch}. Bring it to every node (`quorate invite NODE`, "
+        "or copy it) and run `quorate key reload` there; when `quorate key status` says that all send with it, `quorate keygen --finish`.",
+    )
+
+
+def _write_keys(target: Path, keys: Sequence[authkey.AuthKey], done: str) -> int:
+    try:
+        write_whole(target, authkey.render(keys), mode=0o600)
+    except OSError as error:
+        return fail(Exit.CANTCREAT, f"{target} cannot be written ({error.strerror}); run as root or name another place")
+    click.echo(done)
+    return Exit.OK
+
+
+def _why_not_finish(target: Path, newest: int) -> str:
+    """Why the older key cannot go yet, or "". The file with both keys is what the other nodes still need while they do not have the newer;
+    nothing to say when this node does not run, or has another key file."""
+    try:
+        settings = read_settings(config_path(None))
+    except SettingsError:
+        return ""
+    if os.path.realpath(settings.key_file) != os.path.realpath(target):
+        return ""
+    told = running_status(settings)
+    if told is None or not told.key_epoch:
+        return ""
+    if told.key_epoch != newest:
+        return f"the engine has epoch {told.key_epoch} and not {newest}: run `quorate key reload` here, then wait for the others"
+    up = {node.name for node in told.nodes if node.in_view}
+    behind = [name for name in told.keys_behind if name in up]
+    if not behind:
+        return ""
+    return (
+        f"{' '.join(behind)} does not use epoch {newest} yet, and needs this file with both keys: copy it there and run "
+        "`quorate key reload` there (`quorate key status` shows when all have it)"
+    )
+
+
+def _is_corosync() -> bool:
+    """Whether this node's engine is Corosync. Raises SettingsError as `_key_path`."""
+    place = config_path(None)
+    return place.exists() and read_settings(place).engine == "corosync"
+
+
+def _key_path() -> Path:
+    """The path of this node's key file. Raises SettingsError for a configuration that is there and cannot be used: another file must not be
+    changed instead."""
+    place = config_path(None)
+    return Path(read_settings(place).key_file) if place.exists() else Path("/etc/quorate/authkey")
+
+
+def _next_epoch(target: Path) -> int:
+    try:
+        newest = authkey.parse(target.read_text("ascii", "replace"), str(target))[0].epoch
+    except (OSError, authkey.AuthKeyError):
+        return 1
+    return authkey.next_epoch(newest)

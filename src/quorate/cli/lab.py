@@ -1,0 +1,342 @@
+"""`quorate demo` and `quorate lab`: whole clusters on this machine, to see one work and to rehearse with one's own configuration."""
+
+from __future__ import annotations
+
+import dataclasses
+import os
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from typing import Any, TypeVar
+
+import click
+from lxml import etree
+
+from quorate.lab import demonstration, own_root
+from quorate.lab.lab import Laboratory, controls, left_up, needs, typed
+from quorate.lab.machine import LaboratoryError
+from quorate.lab.plan import Plan
+from quorate.lab.stacks import StackError
+from quorate.lab.stacks.configuration import FLOATING, first_configuration, nvpairs
+
+# An administrator's configuration as a laboratory can run it: its power switch instead of real ones, stand-ins for services. Pure.
+
+
+FENCE_AGENT = "fence_laboratory"
+_KEPT = ("pcmk_host_list", "pcmk_host_map", "pcmk_host_check", "pcmk_delay_base", "pcmk_delay_max", "pcmk_action_limit")
+
+
+class RehearsalError(Exception):
+    """The configuration cannot be tried; one sentence."""
+
+
+def configuration_of(tree: etree._Element) -> etree._Element:
+    found = tree if tree.tag == "configuration" else tree.find("configuration")
+    if found is None:
+        raise RehearsalError(
+            f"There is no <configuration> in the file, but <{tree.tag}>: make one with `cibadmin --query > FILE`"
+        )
+    return found
+
+
+def nodes_of(tree: etree._Element | None) -> tuple[str, ...]:
+    """The cluster nodes that it names."""
+    if tree is None:
+        return ()
+    return tuple(node.get("uname", "") for node in _members(configuration_of(tree)))
+
+
+def _members(configuration: etree._Element) -> list[etree._Element]:
+    return [node for node in configuration.findall("nodes/node") if node.get("type", "member") == "member"]
+
+
+def rehearsed(tree: etree._Element, nodes: Sequence[str], real_agents: bool) -> str:
+    configuration = etree.fromstring(etree.tostring(configuration_of(tree)))
+    for known in _members(configuration):
+        if known.get("uname") not in nodes:
+            raise RehearsalError(
+                f"The configuration has a node {known.get('uname')}, but --nodes does not: name them all"
+            )
+        known.set("id", str(list(nodes).index(known.get("uname", "")) + 1))
+    for primitive in configuration.iter("primitive"):
+        if primitive.get("class") == "stonith":
+            _switch(primitive, nodes)
+        elif not real_agents:
+            _stand_in(primitive)
+    return etree.tostring(configuration, encoding="unicode")
+
+
+def _switch(primitive: etree._Element, nodes: Sequence[str]) -> None:
+    """What the cluster itself reads of a device stays; what its agent read means nothing to another one."""
+    primitive.set("type", FENCE_AGENT)
+    kept = {
+        pair.get("name", ""): pair.get("value", "")
+        for pair in primitive.findall("instance_attributes/nvpair")
+        if pair.get("name") in _KEPT
+    }
+    if "pcmk_host_map" in kept:  # plugs of the real switch; here a node's plug has its name
+        hosts = [
+            entry.partition(":")[0].strip()
+            for entry in kept.pop("pcmk_host_map").replace(",", ";").split(";")
+            if entry.strip()
+        ]
+        kept.setdefault("pcmk_host_list", " ".join(hosts))
+    if "pcmk_host_list" not in kept:
+        kept["pcmk_host_list"] = " ".join(nodes)
+        kept.pop("pcmk_host_check", None)
+    _attributes(primitive, kept)
+
+
+def _stand_in(primitive: etree._Element) -> None:
+    above = [each.tag for each in primitive.iterancestors()]
+    promotable = "master" in above or any(
+        pair.get("name") == "promotable" and pair.get("value", "").lower() in ("true", "yes", "on", "1", "y")
+        for clone in primitive.iterancestors("clone")
+        for pair in clone.findall("meta_attributes/nvpair")
+    )
+    primitive.set("class", "ocf")
+    primitive.set("provider", "heartbeat")
+    primitive.set("type", "Stateful" if promotable else "Dummy")
+    _attributes(primitive, {})
+
+
+def _attributes(primitive: etree._Element, values: dict[str, str]) -> None:
+    if "template" in primitive.attrib:
+        del primitive.attrib["template"]
+    for old in primitive.findall("instance_attributes"):
+        primitive.remove(old)
+    if values:
+        owner = f"{primitive.get('id')}-laboratory"
+        new = etree.fromstring(f'<instance_attributes id="{owner}">{nvpairs(owner, values)}</instance_attributes>')
+        primitive.insert(0, new)
+
+
+NAME_DEFAULT = "lab"
+T = TypeVar("T")
+engines = click.option(
+    "--engine",
+    type=click.Choice(sorted(demonstration.STACKS, reverse=True)),
+    default="heartbeat",
+    show_default=True,
+    help="The group layer: the built-in one, or Corosync if it is installed.",
+)
+named = click.option("--name", default=NAME_DEFAULT, show_default=True, help="The name of the laboratory.")
+chosen = click.option(
+    "--name", default=NAME_DEFAULT, help=f"The laboratory. Default: {NAME_DEFAULT}, else the only one that is up."
+)
+
+
+@click.command()
+@click.option(
+    "--keep", is_flag=True, help="Leave the cluster running. `quorate lab --help` shows what you can do with it."
+)
+@click.option("--console", is_flag=True, help="As --keep, and print a link to the console for this machine's browser.")
+@click.option(
+    "--engine",
+    default="heartbeat",
+    show_default=True,
+    help=f"The group layer: {' or '.join(sorted(demonstration.STACKS))}.",
+)
+def demo(keep: bool, console: bool, engine: str) -> int:
+    """Show a takeover: start a cluster on this machine, and kill its active node.
+
+    The cluster has three nodes and a web server with a floating address. The nodes are namespaces, so they do not change this machine or
+    its network. You need not be root where this system lets users have namespaces."""
+    _check(own_root.enter(controls()))
+    return demonstration.show(engine, keep or console, console)
+
+
+class _AsRoot(click.Command):
+    """A command that runs as root of the laboratory. Its help is for everybody."""
+
+    def invoke(self, ctx: click.Context) -> object:
+        _check(own_root.enter(controls()))
+        return super().invoke(ctx)
+
+
+class _Laboratories(click.Group):
+    command_class = _AsRoot
+
+
+@click.group(cls=_Laboratories)
+def lab() -> None:
+    """Run test clusters on this machine, to try a configuration and to rehearse failures.
+
+    The nodes are namespaces. Each cluster (laboratory) has a name. It cannot reach other laboratories or the network of this machine. You
+    need not be root where this system lets users have namespaces."""
+
+
+@lab.command()
+@named
+@click.option(
+    "--nodes", help="The names of the nodes, separated by commas. Default: the nodes of the CIB, else n1,n2,n3."
+)
+@click.option(
+    "--cib",
+    type=click.Path(exists=True, dir_okay=False, path_type=Path),
+    help="Your configuration, from `cibadmin --query > FILE`.",
+)
+@click.option(
+    "--real-agents",
+    is_flag=True,
+    help="Run the real services of --cib, and let all services change the files of this machine.",
+)
+@engines
+def up(name: str, nodes: str | None, cib: Path | None, real_agents: bool, engine: str) -> None:
+    """Start a test cluster. With --cib it uses your own configuration, else it has only a fence device.
+
+    The power switch of the laboratory replaces your fence devices. Stand-ins replace the services in the file of --cib: they only remember
+    whether they run. Services that you add later are real ones. The nodes can read the files of this machine, but cannot change them. Each
+    node has its own /etc, /var/lib, /var/log, /run and /tmp."""
+    configuration = _done(lambda: etree.parse(str(cib)).getroot()) if cib else None
+    names = tuple(nodes.split(",")) if nodes else nodes_of(configuration) or ("n1", "n2", "n3")
+    stack = demonstration.STACKS[engine]()
+    _check(needs() or stack.missing())
+
+    def start() -> None:
+        text = None if configuration is None else rehearsed(configuration, names, real_agents)
+        plan = dataclasses.replace(
+            stack.plan(names, two_node=len(names) == 2, as_real=True), is_guarded=not real_agents
+        )
+        laboratory = Laboratory(plan, detached=True, name=name)
+        try:
+            click.echo(f"Starting {', '.join(names)}")
+            laboratory.power_on()
+            stack.all_online(laboratory)
+            if text is not None:
+                laboratory.run(
+                    names[0], ["cibadmin", "--replace", "--scope", "configuration", "--xml-pipe"], input=text
+                )
+            else:
+                laboratory.run(
+                    names[0], ["cibadmin", "--modify", "--allow-create", "--xml-text", first_configuration(names)]
+                )
+        except BaseException:
+            laboratory.close()
+            raise
+        _say_what_next(name, plan)
+
+    _done(start)
+
+
+def _say_what_next(name: str, plan: Plan) -> None:
+    addresses = ", ".join(f"{node} is {plan.address(node)}" for node in plan.nodes)
+    click.echo(f"The laboratory {name} is up: {addresses}, and {FLOATING} is free for a service. Look around with:")
+    option, first = "" if name == NAME_DEFAULT else f" --name {name}", plan.nodes[0]
+    hints = (
+        (f"enter{option} {first}", "a shell on the node: crm status, crm configure edit, ..."),
+        (f"enter{option} {first} curl {FLOATING}", "asks a web server at that address, which only the nodes reach"),
+        (f"cut{option} {first}", "its network cables; heal: plugged in again"),
+        (f"off{option} {first}", "its power is cut; on: it boots"),
+        (f"down{option}", "ends the laboratory"),
+    )
+    width = max(len(words) for words, _ in hints)
+    for words, what in hints:
+        click.echo(f"  {typed()} lab {words:<{width}}  # {what}")
+
+
+@lab.command("list")
+def list_() -> None:
+    """List the laboratories that run, and their nodes."""
+    _check(needs())
+    up = left_up()
+    for name in up:
+        laboratory = _done(lambda name=name: Laboratory.named(name))  # type: ignore[misc]
+        states = laboratory.order("state")["nodes"]
+        click.echo(
+            f"{name}: " + ", ".join(f"{node} {_state(state, laboratory.plan)}" for node, state in states.items())
+        )
+        laboratory.leave()
+    if not up:
+        click.echo(f"No laboratory is up: start one with `{typed()} lab up`", err=True)
+
+
+def _state(state: dict[str, Any], plan: Plan) -> str:
+    cut = " and ".join(plan.networks[number] for number in state["cut"])
+    return ("on" if state["on"] else "off") + (f" (unplugged: {cut})" if cut else "")
+
+
+@lab.command(context_settings={"ignore_unknown_options": True, "allow_interspersed_args": False})
+@chosen
+@click.argument("node")
+@click.argument("command", nargs=-1, type=click.UNPROCESSED)
+def enter(name: str, node: str, command: tuple[str, ...]) -> None:
+    """Open a shell on NODE, or run COMMAND there."""
+    command = command[command[:1] == ("--",) :]  # as after `ssh` and `docker exec`
+    laboratory = _laboratory(name, node)
+    argv = [
+        *_done(lambda: laboratory.enter_command(node)),
+        "sh",
+        "-c",
+        'cd; exec "$@"',
+        "sh",
+        *(command or ("bash", "--norc")),
+    ]
+    os.execvpe(argv[0], argv, {**laboratory.environment(), "TERM": os.environ.get("TERM", "dumb"), "PS1": f"{node}# "})
+
+
+def _on_nodes(name: str, help: str, told: str, act: Callable[[Laboratory, str], None]) -> None:
+    @lab.command(name, help=help)
+    @chosen
+    @click.argument("nodes", metavar="NODE...", nargs=-1, required=True)
+    def command(name: str, nodes: tuple[str, ...]) -> None:
+        laboratory = _laboratory(name, *nodes)
+
+        def on_each() -> None:
+            for node in nodes:
+                act(laboratory, node)
+                click.echo(told.format(node=node), err=True)
+
+        _done(on_each)
+
+
+_on_nodes(
+    "off",
+    "Cut the power of each NODE, as if somebody pulled its plug. It stays off until `on`.",
+    "{node} has no power. It stays off until you switch it on, also if the cluster orders a reboot.",
+    Laboratory.unplug,
+)
+_on_nodes(
+    "on", "Switch on the power of each NODE, so that it boots.", "{node} has power, and boots.", Laboratory.power_on
+)
+_on_nodes(
+    "cut", "Unplug all network cables of each NODE.", "The network cables of {node} are unplugged.", Laboratory.cut
+)
+_on_nodes(
+    "heal",
+    "Plug the network cables of each NODE in again.",
+    "The network cables of {node} are plugged in.",
+    Laboratory.heal,
+)
+
+
+@lab.command()
+@named
+def down(name: str) -> None:
+    """End a laboratory and delete everything that belongs to it."""
+    _laboratory(name).close()
+    click.echo(f"The laboratory {name} is down.", err=True)
+
+
+def _laboratory(name: str, *nodes: str) -> Laboratory:
+    _check(needs())
+    up = left_up()
+    if nodes and name == NAME_DEFAULT and len(up) == 1:
+        name = up[0]  # nothing else can be meant
+    laboratory = _done(lambda: Laboratory.named(name))
+    if unknown := next((node for node in nodes if node not in laboratory.plan.nodes), None):
+        raise click.UsageError(
+            f"there is no node {unknown} in the laboratory {name}, but {', '.join(laboratory.plan.nodes)}"
+        )
+    return laboratory
+
+
+def _check(problem: str | None) -> None:
+    if problem:
+        raise click.ClickException(problem)
+
+
+def _done(act: Callable[[], T]) -> T:
+    try:
+        return act()
+    except (LaboratoryError, StackError, RehearsalError, etree.XMLSyntaxError, OSError) as error:
+        raise click.ClickException(str(error)) from None

@@ -1,0 +1,19 @@
+"""`quorate links`: the state of the heartbeat links to each other node."""
+
+from __future__ import annotations
+
+import sys
+
+import click
+
+from quorate.tools.overview import describe_links
+
+from .status import colorize, fetch_status
+
+
+@click.command()
+def links() -> None:
+    """Show the state of the heartbeat links to each other node."""
+    reply = fetch_status()
+    click.echo(colorize(describe_links(reply.links)), nl=False)
+    sys.exit(0 if all(link.up for link in reply.links) else 1)

@@ -1,0 +1,310 @@
+"""Man pages, and completion for bash, zsh and fish, made of the same tables that parse the commands' options.
+
+`python -m quorate.cli.man_pages DIRECTORY` writes them below DIRECTORY as they are installed (`share/` in the checkout). What
+is not in a table is not in them: options of Pacemaker's commands (`options.Table`), levels and commands of the shell
+(`shell/levels`), subcommands of `quorate`; Corosync's commands have their usage text only.
+"""
+
+from __future__ import annotations
+
+import importlib
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import msgspec
+
+from quorate.model.patterns import lazy_pattern
+from quorate.tools.invocation import COMMANDS
+from quorate.tools.options import CommandOption, OptionTable
+from quorate.tools.pacemaker_commands import module_of
+from quorate.tools.shell import levels
+
+from .main import SUBCOMMANDS
+
+SECTION = 8
+_USAGE_LINE = lazy_pattern(r"^\s+-(\w)(?:, --([\w-]+))?(?:[ =]([A-Z]+|<[^>]+>))?(?:\s{2,}|\t| (?=select))(\S.*)$")
+_IN_BRACKETS = lazy_pattern(r"\[-(\w+)[\] ]")
+_LONG_LINE = lazy_pattern(r"^\s+--([\w-]+)(?:[ =]([A-Z]+))?\s{2,}(\S.*)$")
+HELP = CommandOption(names=("?", "help"), text="Show help options", group="Help Options")
+ENVIRONMENT = (
+    ("CIB_file", "a file with a configuration to work on instead of the cluster"),
+    ("CIB_shadow", "name of a shadow configuration to work on"),
+    ("QUORATE_CONFIG", "the node's quorate.toml, where it is not /etc/quorate/quorate.toml"),
+)
+
+
+class Page(msgspec.Struct, frozen=True, kw_only=True):
+    """The reference page of a command. `words`: what may be typed first; behind each of them, what may follow (name -> sentence)."""
+
+    name: str
+    summary: str
+    usage: str
+    options: tuple[CommandOption, ...]
+    words: dict[str, str]
+    behind: dict[str, dict[str, str]]
+    details: tuple[tuple[str, str], ...] = ()  # paragraphs: head, text
+    notes: str = ""
+
+
+def pages() -> list[Page]:
+    """The pages of all commands, in order of names."""
+    return sorted([*(_page(name) for name in COMMANDS), _quorate()], key=lambda page: page.name)
+
+
+def _page(name: str) -> Page:
+    if name == "crm":
+        return _crm()
+    module = module_of(name)
+    table = getattr(module, "TABLE", None)
+    if isinstance(table, OptionTable):
+        shown = tuple(option for option in table.options if not option.hidden)
+        return Page(
+            name=name,
+            summary=table.summary,
+            usage=table.usage,
+            options=(*shown, HELP),
+            words={},
+            behind={},
+            notes=table.notes,
+        )
+    return Page(
+        name=name,
+        summary="What the group layer knows, in Corosync's words",
+        usage="[options]",
+        options=tuple(_usage_options(module.USAGE)),
+        words={},
+        behind={},
+    )
+
+
+def _usage_options(text: str) -> Iterator[CommandOption]:
+    for line in text.splitlines():
+        if match := _USAGE_LINE.match(line):
+            names = tuple(name for name in (match[1], match[2]) if name)
+            yield CommandOption(names=names, text=match[4], value=(match[3] or "").strip("<>"))
+        elif match := _LONG_LINE.match(line):
+            yield CommandOption(names=(match[1],), text=match[3], value=match[2] or "")
+    told = {match[1] for line in text.splitlines() if (match := _USAGE_LINE.match(line))}
+    for letter in dict.fromkeys("".join(_IN_BRACKETS.findall(text))):
+        if letter not in told:
+            yield CommandOption(names=(letter,), text=f"See the usage, -{letter}")
+
+
+def _crm() -> Page:
+    from quorate.tools.shell.main import USAGE
+
+    root = levels.level(levels.ROOT)
+    words = {name: levels.level(name).summary for name in levels.top_levels()}
+    words |= {command.name: command.summary for command in root.commands if not command.hidden}
+    behind, details = {}, []
+    for name in levels.top_levels():
+        level = levels.level(name)
+        shown = [command for command in level.commands if not command.hidden]
+        behind[name] = {alias: command.summary for command in shown for alias in (command.name, *command.aliases)}
+        behind[name] |= {below: levels.level(below).summary for below in level.sublevels}
+        for command in shown:
+            example = f" Example: crm {command.example}" if command.example else ""
+            details.append((f"{name} {command.name} {command.usage}".rstrip(), f"{command.summary}.{example}"))
+    return Page(
+        name="crm",
+        summary="The shell of the cluster",
+        usage="[OPTION ...] [LEVEL ...] [COMMAND [ARGUMENT ...]]",
+        options=tuple(_usage_options(USAGE)),
+        words=words,
+        behind=behind,
+        details=tuple(details),
+    )
+
+
+def _quorate() -> Page:
+    commands = SUBCOMMANDS
+    words = {name: text for name, (_, _, text) in commands.items()}
+    behind = {name: below for name, (module, attribute, _) in commands.items() if (below := _below(module, attribute))}
+    details = [
+        each
+        for name, text in words.items()
+        for each in ((name, text), *((f"{name} {below}", help) for below, help in behind.get(name, {}).items()))
+    ]
+    options = (
+        CommandOption(names=("h", "help"), text="Show help options"),
+        CommandOption(names=("V", "version"), text="Display the version"),
+    )
+    return Page(
+        name="quorate",
+        summary="Run and administer a high-availability cluster",
+        usage="[OPTION ...] COMMAND [ARGUMENT ...]",
+        options=options,
+        words=words,
+        behind=behind,
+        details=tuple(details),
+    )
+
+
+def _below(module: str, attribute: str) -> dict[str, str]:
+    """The subcommands of one that has some."""
+    command = getattr(importlib.import_module(module), attribute)
+    return {name: each.get_short_help_str(200) for name, each in getattr(command, "commands", {}).items()}
+
+
+def man(page: Page) -> str:
+    first, _, rest = page.summary.partition("\n")
+    lines = [
+        f'.TH {_roff(page.name).upper()} {SECTION} "" quorate "Cluster administration"',
+        ".SH NAME",
+        f"{_roff(page.name)} \\- {_roff(first)}",
+        ".SH SYNOPSIS",
+        f".B {_roff(page.name)}",
+        _roff(page.usage),
+    ]
+    if rest.strip():
+        lines += [".SH DESCRIPTION", _roff(" ".join(rest.split()))]
+    if page.details:
+        lines.append(".SH COMMANDS")
+        for head, text in page.details:
+            lines += [".TP", f".B {_roff(head)}", _roff(text)]
+    lines.append(".SH OPTIONS")
+    group = ""
+    for option in page.options:
+        if option.group not in (group, "Options"):
+            group = option.group
+            lines.append(f'.SS "{_roff(group)}"')
+        lines += [".TP", f".B {_roff(', '.join(_spelled(option)))}", _roff(" ".join(option.text.split()))]
+    lines.append(".SH ENVIRONMENT")
+    for name, text in ENVIRONMENT:
+        lines += [".TP", f".B {name}", text]
+    lines += [
+        ".SH EXIT STATUS",
+        "0 when it was done; else Pacemaker's codes, as",
+        ".BR crm_error (8)",
+        "explains them.",
+    ]
+    if page.notes:
+        lines += [".SH NOTES", ".nf", *(_roff(line) for line in page.notes.splitlines()), ".fi"]
+    return "\n".join(lines) + "\n"
+
+
+def _spelled(option: CommandOption) -> list[str]:
+    """`-N NODE`, `--node=NODE`; today's spelling only."""
+    shorts = [f"-{n}" + (f" {option.value}" if option.value else "") for n in option.names if len(n) == 1][:1]
+    longs = [f"--{n}" + (f"={option.value}" if option.value else "") for n in option.names if len(n) > 1][:1]
+    return [*shorts, *longs]
+
+
+def _roff(text: str) -> str:
+    plain = text.replace("\\", "\\e").replace("-", "\\-")
+    return f"\\&{plain}" if plain.startswith((".", "'")) else plain
+
+
+def _flags(page: Page) -> list[str]:
+    """All spellings of today, without values."""
+    return [f"--{n}" if len(n) > 1 else f"-{n}" for option in page.options for n in _names(option)]
+
+
+def _names(option: CommandOption) -> list[str]:
+    """What can be typed in every shell: `-$` and `-?` cannot."""
+    return [name for name in option.names[:2] if name[0].isalnum()]
+
+
+def bash(page: Page) -> str:
+    function = "_quorate_" + page.name.replace("-", "_")
+    lines = [f"# Completion of {page.name} for bash", f"{function}()", "{", "    local cur=${COMP_WORDS[COMP_CWORD]}"]
+    lines += [
+        "    case $cur in",
+        f'        -*) COMPREPLY=($(compgen -W "{" ".join(_flags(page))}" -- "$cur")); return ;;',
+        "    esac",
+    ]
+    if page.words:
+        lines += [
+            "    local i=1 first=",
+            "    while [ $i -lt $COMP_CWORD ]; do",
+            "        case ${COMP_WORDS[i]} in -*) ;; *) first=${COMP_WORDS[i]}; break ;; esac",
+            "        i=$((i + 1))",
+            "    done",
+            "    case $first in",
+            f'        "") COMPREPLY=($(compgen -W "{" ".join(page.words)}" -- "$cur")) ;;',
+        ]
+        for name, found in page.behind.items():
+            lines.append(
+                f'        {name}) [ $COMP_CWORD -eq $((i + 1)) ] && COMPREPLY=($(compgen -W "{" ".join(found)}" -- "$cur")) ;;'
+            )
+        lines.append("    esac")
+    lines += ["}", f"complete -o default -F {function} {page.name}"]
+    return "\n".join(lines) + "\n"
+
+
+def zsh(page: Page) -> str:
+    lines = [f"#compdef {page.name}", ""]
+    if page.words:
+        lines += [
+            "local -a words_here",
+            "if (( CURRENT == 2 )); then",
+            f"    words_here=({_described(page.words)})",
+            "    _describe -t commands command words_here",
+            "fi",
+        ]
+    for number, (name, found) in enumerate(page.behind.items()):
+        lines += [
+            f"{'if' if number == 0 else 'elif'} [[ $words[2] == {name} ]] && (( CURRENT == 3 )); then",
+            f"    words_here=({_described(found)})",
+            "    _describe -t commands command words_here",
+        ]
+    if page.behind:
+        lines.append("fi")
+    specs = [_zsh_option(option, name) for option in page.options for name in _names(option)]
+    lines.append("_arguments \\\n    " + " \\\n    ".join([*specs, "'*:file:_files'"]))
+    return "\n".join(lines) + "\n"
+
+
+def _described(words: dict[str, str]) -> str:
+    return " ".join(f"'{_quiet(name)}:{_quiet(text)}'" for name, text in words.items())
+
+
+def _zsh_option(option: CommandOption, name: str) -> str:
+    flag = f"--{name}{'=' if option.value else ''}" if len(name) > 1 else f"-{name}"
+    value = f":{_quiet(option.value)}:" if option.value else ""
+    text = " ".join(option.text.split())
+    return f"'{flag}[{_quiet(text).replace('[', '(').replace(']', ')')}]{value}'"
+
+
+def _quiet(text: str) -> str:
+    return text.replace("'", "").replace(":", "").replace("\\", "")
+
+
+def fish(page: Page) -> str:
+    lines = [f"# Completion of {page.name} for fish"]
+    for name, text in page.words.items():
+        lines.append(f"complete -c {page.name} -n __fish_use_subcommand -f -a {name} -d '{_quiet(text)}'")
+    for first, found in page.behind.items():
+        for name, text in found.items():
+            seen = f"'__fish_seen_subcommand_from {first}'"
+            lines.append(f"complete -c {page.name} -n {seen} -f -a {name} -d '{_quiet(text)}'")
+    for option in page.options:
+        names = [f"-l {n}" if len(n) > 1 else f"-s {n}" for n in _names(option)]
+        text = _quiet(" ".join(option.text.split()))
+        lines.append(
+            f"complete -c {page.name} {' '.join(names)}{' -r' if option.value and not option.optional else ''} -d '{text}'"
+        )
+    return "\n".join(lines) + "\n"
+
+
+def files() -> dict[str, str]:
+    """Path below `share` -> contents."""
+    found: dict[str, str] = {}
+    for page in pages():
+        found[f"man/man{SECTION}/{page.name}.{SECTION}"] = man(page)
+        found[f"bash-completion/completions/{page.name}"] = bash(page)
+        found[f"zsh/site-functions/_{page.name}"] = zsh(page)
+        found[f"fish/vendor_completions.d/{page.name}.fish"] = fish(page)
+    return found
+
+
+def main(directory: str) -> None:
+    for path, text in files().items():
+        place = Path(directory) / path
+        place.parent.mkdir(parents=True, exist_ok=True)
+        place.write_text(text)
+
+
+if __name__ == "__main__":
+    main(sys.argv[1])

@@ -1,0 +1,186 @@
+"""`quorate node`: the nodes of the cluster, and changing them while it runs."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator
+
+import click
+
+from quorate.model.cib import Cib
+from quorate.model.cib.node_names import mentions
+from quorate.model.fencing.advice import unfenceable_nodes
+from quorate.model.settings import Settings, text_of_file
+from quorate.model.settings import changes as change
+from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.text import written
+from quorate.model.words import in_words
+from quorate.tools.changes.cluster import ChangedCluster, end_of, known_settings, show_table
+from quorate.tools.changes.proposal import Wishes, changing, check_removable, confirmed, propose, told
+from quorate.tools.enrolment.invite import hold
+from quorate.tools.failure import CommandFailed, Exit
+from quorate.tools.overview import node_state
+from quorate.tools.staging import config_option
+
+_INVITED_MINUTES = 10
+_inviting = click.option("--invite/--no-invite", default=True, help="Wait until the new machine has fetched its files.")
+
+
+@click.group()
+def node() -> None:
+    """List, add, remove, rename or replace nodes while the cluster runs."""
+
+
+@node.command("list")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@config_option
+def list_nodes(as_json: bool, config: str | None) -> int:
+    """Show each node with its id, votes, addresses and state."""
+    return told(lambda: show_table(_rows(config), as_json))
+
+
+def _rows(config: str | None) -> list[dict[str, object]]:
+    agreed, status = known_settings(config)
+    states = {} if status is None else {each.name: node_state(each) for each in status.nodes}
+    return [
+        {
+            "node": each.name,
+            "id": each.id,
+            "votes": each.votes,
+            "state": states.get(each.name, "not known" if status is None else "absent"),
+            **{link.name: end_of(link, each.name) for link in agreed.links},
+        }
+        for each in agreed.nodes
+    ]
+
+
+@node.command()
+@click.argument("name")
+@click.argument("addresses", metavar="ADDRESS[,ADDRESS...]")
+@click.option("--votes", type=int, default=1, show_default=True, help="How many votes the node has.")
+@_inviting
+@changing
+def add(cluster: ChangedCluster, wishes: Wishes, name: str, addresses: str, votes: int, invite: bool) -> int:
+    """Add the node NAME.
+
+    Give its address on each link. The command prints what to type on the new node."""
+    agreed = change.node_added(cluster.agreed, name, addresses.split(","), votes)
+    if propose(cluster, wishes, agreed, warnings=_unfenced(cluster, agreed, name)):
+        _welcome(cluster, agreed, name, invite)
+    return Exit.OK
+
+
+def _unfenced(cluster: ChangedCluster, agreed: Agreed, name: str) -> Iterator[str]:
+    """The warning that no fence device knows the new node, with the command that mends it."""
+    cib = _cib(cluster)
+    nodes = cib.section("nodes")
+    assert nodes is not None
+    known = {element.get("uname") for element in nodes.iterchildren("node")}
+    if name not in known:
+        identity = next(node.id for node in agreed.nodes if node.name == name)
+        nodes.append(nodes.makeelement("node", {"id": str(identity), "uname": name}))
+        cib.touch()
+    for found in unfenceable_nodes(cib, int(time.time()), has_watchdogs=agreed.watchdog_ms > 0):
+        if found.node == name:
+            yield f"{name} cannot be fenced yet: {in_words(found.why)}; {in_words(found.remedy)}: {' ; '.join(found.lines)}"
+
+
+def _cib(cluster: ChangedCluster) -> Cib:
+    return Cib.parse(cluster.status().cib or b"")
+
+
+def _welcome(cluster: ChangedCluster, agreed: Agreed, name: str, invite: bool) -> None:
+    if not invite:
+        click.echo(f"Next: `quorate invite {name}` prints the line for the new machine.")
+    else:
+        text = written(text_of_file(cluster.path.read_bytes(), str(cluster.path)), agreed)
+        hold(Settings.parse(text, str(cluster.path)), text, [name], _INVITED_MINUTES)
+
+
+@node.command()
+@click.argument("name")
+@click.argument("addresses", metavar="[ADDRESS[,ADDRESS...]]", required=False)
+@_inviting
+@changing
+def replace(cluster: ChangedCluster, wishes: Wishes, name: str, addresses: str | None, invite: bool) -> int:
+    """Replace the machine of the node NAME by a new one with an empty disk."""
+    agreed = cluster.agreed
+    _require(agreed, name)
+    if name in cluster.here:
+        raise CommandFailed(Exit.TEMPFAIL, f"{name} is up; stop it first: quorate stop --node {name}")
+    cluster.check_gone(name, wishes.force)
+    if addresses:
+        agreed = change.node_moved(agreed, name, addresses.split(","))
+    if agreed.says_the_same(cluster.agreed):
+        click.echo(f"A new machine takes the place of {name}, with its name, id and addresses.")
+        click.echo("The former one must never be started again: it has the cluster's key, and this name.")
+        if wishes.dry_run or not confirmed(wishes, f"Invite the new {name}?"):
+            return Exit.OK
+    elif not propose(cluster, wishes, agreed):
+        return Exit.OK
+    _welcome(cluster, agreed, name, invite)
+    return Exit.OK
+
+
+def _require(agreed: Agreed, name: str) -> None:
+    names = [node.name for node in agreed.nodes]
+    if name not in names:
+        raise CommandFailed(Exit.NOSUCH, f"there is no node {name}; there are {', '.join(names)}")
+
+
+@node.command()
+@click.argument("name")
+@click.option("--stop", is_flag=True, help="If the node runs, move its services away and stop it first.")
+@changing
+def remove(cluster: ChangedCluster, wishes: Wishes, name: str, stop: bool) -> int:
+    """Remove the node NAME from the cluster for good."""
+    agreed = change.node_removed(cluster.agreed, name)
+    if name == cluster.settings.node:
+        others = ", ".join(node.name for node in agreed.nodes)
+        remedy = f"type this on one that stays ({others}), or `quorate leave --forget` here"
+        raise CommandFailed(Exit.USAGE, f"{name} is this very node; {remedy}")
+    is_up = name in cluster.here
+    if is_up and not stop:
+        raise CommandFailed(Exit.TEMPFAIL, f"{name} is up; --stop empties and stops it first")
+    if is_up:
+        check_removable(cluster, name)
+    left = mentions(_cib(cluster), name)
+    if not propose(cluster, wishes, agreed, before=(lambda: _stop(cluster, name)) if is_up else None):
+        return Exit.OK
+    meant = [each for each in left if each.is_meant]
+    if meant:
+        click.echo(f"These still name {name}; `crm configure edit` shows them:")
+        for each in meant:
+            click.echo(f"  {in_words(each.what)} {each.id}")
+    return Exit.OK
+
+
+def _stop(cluster: ChangedCluster, name: str) -> None:
+    click.echo(f"Emptying and stopping {name} ...")
+    cluster.stop(name)
+
+
+@node.command()
+@click.argument("former", metavar="OLD")
+@click.argument("name", metavar="NEW")
+@changing
+def rename(cluster: ChangedCluster, wishes: Wishes, former: str, name: str) -> int:
+    """Rename the node OLD to NEW. The node must be stopped."""
+    agreed = change.node_renamed(cluster.agreed, former, name)
+    if former in cluster.here:
+        raise CommandFailed(Exit.TEMPFAIL, f"{former} is up; stop it first: quorate stop --node {former}")
+    others = [each for each in mentions(_cib(cluster), former) if not each.is_meant]
+    warnings = [f"{each.id}: {in_words(each.what)} is left as it is; see whether the node is meant" for each in others]
+    warnings += _owners(agreed, former, name)
+    if propose(cluster, wishes, agreed, warnings=warnings):
+        click.echo(
+            f"{former} is {name} from its next start on; give the machine that name, too: hostnamectl set-hostname {name}"
+        )
+    return Exit.OK
+
+
+def _owners(agreed: Agreed, former: str, name: str) -> Iterator[str]:
+    """A lock service grants only to the names in its own file, and the renamed node asks it first when the other nodes are lost."""
+    for arbiter in agreed.arbiters:
+        if arbiter.kind == "lock":
+            yield f"arbiter {arbiter.name}: its service knows the node as {former}; add {name} to the `owners` of this client in its file"

@@ -1,0 +1,261 @@
+"""The command `quorate-arbiter`: run, check, init, token. Exit codes are Pacemaker's: 0 fine, 1 failed, 64 usage, 73 cannot create,
+78 configuration, 108 exists already."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import socket
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import NoReturn
+from urllib.parse import urlsplit
+
+import click
+
+from quorate.arbiter_servers.lock_service import access, config
+from quorate.arbiter_servers.lock_service.config import ArbiterConfig
+from quorate.base import atomic_file, directories
+from quorate.host import clock
+from quorate.host.arbiters import tls
+from quorate.model.reports import ExitCode
+from quorate.model.settings import Mistake, SettingsError
+
+from .wrapper import carry_out, read_or_end
+
+CERTIFICATE_DAYS = 30
+VALID_DAYS = 3650  # of the first certificate
+
+
+def load(path: Path) -> ArbiterConfig:
+    """Read the lock service's file. Raises `SettingsError`."""
+    try:
+        with open(path, "rb") as file:
+            data = file.read(config.FILE_BYTES_MAX + 1)
+    except FileNotFoundError:
+        what, remedy = "there is no such file", "make one with `quorate-arbiter init`"
+    except OSError as error:
+        what, remedy = f"cannot be read ({error.strerror})", "correct its rights or its place"
+    else:
+        return config.parse(data, str(path))
+    raise SettingsError([Mistake(source=str(path), line=0, key="", what=what, remedy=remedy)])
+
+
+@click.group(context_settings={"help_option_names": ["-h", "--help"]})
+@click.version_option(None, "-V", "--version", package_name="quorate", prog_name="quorate-arbiter")
+def arbiter() -> None:
+    """The lock service of quorate clusters; it runs on a machine that is none of their nodes."""
+
+
+_config = click.option(
+    "--config",
+    "-c",
+    "path",
+    type=click.Path(path_type=Path, readable=False),
+    default=config.CONFIG_FILE_DEFAULT,
+    show_default=True,
+    envvar="QUORATE_ARBITER_CONFIG",
+    help="The configuration file.",
+)
+
+
+@arbiter.command()
+@_config
+def run(path: Path) -> int:
+    """Serve until told to stop."""
+    configuration = read_or_end(load, path)
+    from quorate.arbiter_servers.lock_service import server
+    from quorate.arbiter_servers.lock_service.store import StoreError
+
+    try:
+        return asyncio.run(server.serve(configuration, is_confined=True))
+    except (StoreError, tls.TlsError) as error:
+        click.echo(f"error: {error}", err=True)
+    except OSError as error:
+        click.echo(f"error: {path}: cannot listen: {error.strerror}; choose another address or port", err=True)
+    return ExitCode.ERROR
+
+
+@arbiter.command()
+@_config
+def check(path: Path) -> int:
+    """Explain what is wrong with the configuration file on this machine."""
+    configuration = read_or_end(load, path)
+    errors = list(_errors(configuration))
+    warnings = [] if errors else list(_warnings(configuration))
+    for text in errors:
+        click.echo(f"error: {path}: {text}", err=True)
+    for text in warnings:
+        click.echo(f"warning: {path}: {text}")
+    if errors:
+        return ExitCode.CONFIG
+    listen = configuration.listen
+    plain = f", plain on port {configuration.plain.port}" if configuration.plain else ""
+    click.echo(
+        f"{path}: {len(configuration.clients)} client(s), {'https' if listen.certificate else 'http'} on "
+        f"{listen.address} port {listen.port}{plain}, store {configuration.store}"
+    )
+    click.echo("fine" if not warnings else f"usable, with {len(warnings)} warning(s)")
+    return 0
+
+
+def _errors(configuration: ArbiterConfig) -> Iterator[str]:
+    from quorate.arbiter_servers.lock_service import server
+    from quorate.arbiter_servers.lock_service.store import StoreError
+
+    try:
+        server.server_context(configuration.listen)
+    except tls.TlsError as error:
+        yield f"listen: {error}"
+    if configuration.store == "etcd":
+        try:
+            server.open_store(configuration).close()  # reads its files; nothing is asked yet
+        except (StoreError, tls.TlsError) as error:
+            yield str(error)
+    addresses = [("listen", configuration.listen.address)]
+    if configuration.plain is not None:
+        addresses.append(("plain", configuration.plain.address))
+    for key, address in addresses:
+        try:
+            server.bind(address, 0).close()
+        except OSError as error:
+            yield f"{key}.address: {address} is no address of this machine ({error.strerror}); choose one that `ip address` shows"
+    place = Path(configuration.state_dir)
+    parent = next((each for each in (place, *place.parents) if each.exists()), Path("/"))
+    if configuration.store == "sqlite" and not os.access(parent, os.W_OK | os.X_OK):
+        yield f"state_dir: {place} cannot be made or written; run as its owner or choose another"
+
+
+def _warnings(configuration: ArbiterConfig) -> Iterator[str]:
+    listen = configuration.listen
+    if listen.certificate and not tls.validity_problem(listen.certificate):
+        problem = tls.validity_problem(listen.certificate, soon_days=CERTIFICATE_DAYS)
+        if problem:
+            yield f"listen: {problem}"
+    if listen.insecure and not listen.certificate:
+        yield "listen.insecure: tokens can be read on the way; give certificate and key"
+    etcd = configuration.etcd
+    if etcd.user and any(
+        urlsplit(each).scheme == "http" and not _is_here(urlsplit(each).hostname or "") for each in etcd.endpoints
+    ):
+        yield "etcd.endpoints: the password can be read on the way; use https"
+    for key, path in (
+        ("listen.key", listen.key),
+        ("etcd.password_file", etcd.password_file),
+        ("", configuration.source),
+    ):
+        try:
+            if path and os.stat(path).st_mode & 0o027:
+                yield f"{key or 'the file'}: {path} may be read or written by others; chmod 640 {path}"
+        except OSError:
+            continue  # told as an error
+    if configuration.plain is not None:
+        for client in configuration.plain.clients:
+            count = client.network.num_addresses
+            if count > 256:
+                yield f"plain.clients: {client.name} is a network of {count} addresses: anyone in it may take the lock"
+
+
+def _is_here(host: str) -> bool:
+    return host == "localhost" or host == "::1" or host.startswith("127.")
+
+
+@arbiter.command()
+@click.argument("path", type=click.Path(path_type=Path, readable=False), default=config.CONFIG_FILE_DEFAULT)
+@click.option("--client", default="n1", show_default=True, help="The first client's name.")
+@click.option("--address", default="0.0.0.0", show_default=True, help="Where to listen.")
+@click.option("--state-dir", default=config.STATE_DIR_DEFAULT, show_default=True, help="Where the store is.")
+@click.option(
+    "--name",
+    "names",
+    multiple=True,
+    help="By which name or address clients reach this machine, for its "
+    "certificate; may be repeated. Default: the host's name, and --address.",
+)
+def init(path: Path, client: str, address: str, state_dir: str, names: tuple[str, ...]) -> int:
+    """Write a first configuration to PATH, with one client, and a certificate beside it unless there is one; make the empty store:
+    nothing has been granted before."""
+    if path.exists():
+        click.echo(f"error: {path}: exists already; remove it first or give another name", err=True)
+        return ExitCode.EXISTS
+    token = access.new_token()
+    text = config.example(
+        {
+            "token_sha256": access.token_hash(token),
+            "client": client,
+            "address": address,
+            "state_dir": state_dir,
+            "directory": str(path.absolute().parent),
+        }
+    )
+    try:
+        configuration = config.parse(text.encode(), str(path))
+    except SettingsError as error:
+        for mistake in error.mistakes:
+            click.echo(f"error: {mistake}", err=True)
+        return ExitCode.USAGE
+    from quorate.arbiter_servers.lock_service.sqlite_store import SqliteStore
+    from quorate.arbiter_servers.lock_service.store import StoreError
+
+    try:
+        directories.make(path.parent, 0o755)
+        atomic_file.create(path, text.encode(), 0o640)
+    except OSError as error:
+        click.echo(f"error: {path}: cannot be made: {error.strerror}", err=True)
+        return ExitCode.CANTCREAT
+    try:
+        SqliteStore(Path(configuration.state_dir), is_first=True).close()
+    except StoreError as error:
+        click.echo(f"warning: {error}", err=True)
+    click.echo(f"{path}: written. {_first_certificate(configuration.listen, names)}", err=True)
+    click.echo(f"The token of {client}, for its token_file (mode 0600), shown only now:", err=True)
+    click.echo(token)
+    return 0
+
+
+def _first_certificate(listen: config.Listen, names: tuple[str, ...]) -> str:
+    """One that signs itself, unless there is one already; what is to be done next."""
+    if Path(listen.certificate).exists() or Path(listen.key).exists():
+        return f"It uses {listen.certificate}, which was there; next: `quorate-arbiter check`."
+    known = [socket.gethostname()] + ([] if listen.address in ("0.0.0.0", "::") else [listen.address])
+    chosen = names or tuple(known)
+    try:
+        write_certificate(Path(listen.certificate), Path(listen.key), chosen)
+    except (OSError, ValueError) as error:
+        return f"No certificate could be made for {', '.join(chosen)} ({error}): give it certificate and key, then `quorate-arbiter check`."
+    return (
+        f"{listen.certificate}: made for {', '.join(chosen)}; copy it to the nodes (server_ca, for the resource ca_file). "
+        "Next: `quorate-arbiter check`."
+    )
+
+
+def write_certificate(certificate: Path, key: Path, names: Sequence[str]) -> None:
+    """Make a self-signed certificate and its key, and write them. `names`: host names and addresses by which clients reach the service.
+    Replaces nothing. Raises `OSError` and `ValueError`."""
+    from quorate.host.web.certificate import make  # the running service needs no X.509 library
+
+    made = make(
+        "quorate-arbiter", VALID_DAYS, clock.wall(), names=names, signs_others=True
+    )  # clients name it as the authority, too
+    atomic_file.create(key, made.key.encode(), 0o600)
+    atomic_file.create(certificate, made.certificate.encode(), 0o644)
+
+
+@arbiter.command()
+def token() -> int:
+    """Make a token for a client, and the line for the configuration file."""
+    made = access.new_token()
+    click.echo(f"The token, for the client's token_file (mode 0600) on {socket.gethostname()} or elsewhere:", err=True)
+    click.echo(made)
+    click.echo("In the service's configuration, under [[clients]]:", err=True)
+    click.echo(f'token_sha256 = "{access.token_hash(made)}"')
+    return 0
+
+
+def main(arguments: Sequence[str] | None = None) -> NoReturn:
+    """Entry point of the console script."""
+    carry_out(arbiter, arguments)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,176 @@
+"""The command `quorate-witness`: run, check, example, token, show. Exit codes are Pacemaker's: 0 fine, 1 failed, 64 usage,
+78 configuration."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import time
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import NoReturn
+
+import click
+
+from quorate.arbiter_servers.lock_service import access
+from quorate.arbiter_servers.witness import config
+from quorate.arbiter_servers.witness.config import WitnessConfig
+from quorate.host import confinement
+from quorate.host.arbiters import tls
+from quorate.model.files.toml import FILE_BYTES_MAX
+from quorate.model.harmless import one_line
+from quorate.model.reports import ExitCode
+from quorate.model.settings import Mistake, SettingsError
+from quorate.model.untrusted import decode_json
+
+from .wrapper import carry_out, read_or_end
+
+
+def load(path: Path) -> WitnessConfig:
+    """Read the witness's file. Raises `SettingsError`."""
+    try:
+        with open(path, "rb") as file:
+            mode = os.fstat(file.fileno()).st_mode
+            data = file.read(FILE_BYTES_MAX + 1)
+    except OSError as error:
+        what, remedy = f"cannot be read ({error.strerror})", "`quorate-witness example` prints one to begin with"
+    else:
+        if not mode & 0o077:
+            return config.parse(data, str(path))
+        what, remedy = "others may read it, and it names power switches", f"chmod 600 {path}"
+    raise SettingsError([Mistake(source=str(path), line=0, key="", what=what, remedy=remedy)])
+
+
+@click.group(context_settings={"help_option_names": ["-h", "--help"]})
+@click.version_option(None, "-V", "--version", package_name="quorate", prog_name="quorate-witness")
+def witness() -> None:
+    """The third-party witness of quorate clusters: it grants to one side and holds the power switches."""
+
+
+_config = click.option(
+    "--config",
+    "-c",
+    "path",
+    type=click.Path(path_type=Path, readable=False),
+    default=config.CONFIG_FILE_DEFAULT,
+    show_default=True,
+    envvar="QUORATE_WITNESS_CONFIG",
+    help="The configuration file.",
+)
+
+
+@witness.command()
+@_config
+def run(path: Path) -> int:
+    """Serve until told to stop."""
+    configuration = read_or_end(load, path)
+    from quorate.arbiter_servers.lock_service.store import StoreError
+    from quorate.arbiter_servers.witness import server
+    from quorate.arbiter_servers.witness.power import Switchboard
+
+    try:
+        switchboard = Switchboard(configuration) if confinement.is_wanted() else None
+        return asyncio.run(server.serve(configuration, switchboard=switchboard))
+    except (StoreError, tls.TlsError) as error:
+        click.echo(f"error: {error}", err=True)
+    except OSError as error:
+        click.echo(
+            f"error: {path}: cannot begin: {error.strerror or error}; choose another address, port or state_dir",
+            err=True,
+        )
+    return ExitCode.ERROR
+
+
+@witness.command()
+@_config
+def check(path: Path) -> int:
+    """Explain what is wrong with the configuration file on this machine."""
+    configuration = read_or_end(load, path)
+    errors = list(_errors(configuration))
+    for text in errors:
+        click.echo(f"error: {path}: {text}", err=True)
+    if errors:
+        return ExitCode.CONFIG
+    for text in _warnings(configuration):
+        click.echo(f"warning: {path}: {text}")
+    nodes = sum(len(cluster.nodes) for cluster in configuration.clusters)
+    click.echo(f"{path}: {len(configuration.clusters)} cluster(s), {nodes} nodes: can be used")
+    return 0
+
+
+def _errors(configuration: WitnessConfig) -> Iterator[str]:
+    from quorate.arbiter_servers.lock_service import server
+    from quorate.arbiter_servers.witness import power
+
+    try:
+        server.server_context(configuration.listen)
+    except tls.TlsError as error:
+        yield f"listen: {error}"
+    try:
+        server.bind(configuration.listen.address, 0).close()
+    except OSError as error:
+        yield f"listen.address: {configuration.listen.address}: {error.strerror}; choose one that `ip address` shows"
+    for cluster in configuration.clusters:
+        for node in cluster.nodes:
+            for agent, text in power.problems(node).items():
+                yield f"cluster {cluster.name}, node {node.name}, {agent}: {text}"
+
+
+def _warnings(configuration: WitnessConfig) -> Iterator[str]:
+    for cluster in configuration.clusters:
+        bare = [node.name for node in cluster.nodes if not node.power]
+        if bare:
+            yield f"cluster {cluster.name}: no power switch for {', '.join(bare)}: the witness cannot cut them"
+
+
+@witness.command()
+def example() -> int:
+    """Print a configuration to begin with."""
+    click.echo(config.EXAMPLE, nl=False)
+    return 0
+
+
+@witness.command()
+def token() -> int:
+    """Make a token for one node, and the line for the configuration file."""
+    made = access.new_token()
+    click.echo("The token, for the node's token_file (mode 0600):", err=True)
+    click.echo(made)
+    click.echo("In witness.toml, under that node:", err=True)
+    click.echo(f'token_sha256 = "{access.token_hash(made)}"')
+    return 0
+
+
+@witness.command()
+@_config
+def show(path: Path) -> int:
+    """What was granted and cut, the newest last."""
+    from quorate.arbiter_servers.witness import record
+
+    configuration = read_or_end(load, path)
+    try:
+        lines = record.last(Path(configuration.state_dir))
+    except FileNotFoundError:
+        click.echo("nothing has been granted or cut")
+        return 0
+    except OSError as error:
+        click.echo(f"error: {configuration.state_dir}: {error.strerror}", err=True)
+        return ExitCode.ERROR
+    for line in lines:
+        try:
+            told = decode_json(line)
+            at = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(told.pop("at")))
+            head = f"{at} {told.pop('cluster')} {told.pop('what')}"
+            click.echo(one_line(f"{head} " + " ".join(f"{key}={value}" for key, value in told.items())))
+        except (ValueError, KeyError, AttributeError, TypeError):
+            click.echo(one_line(line))
+    return 0
+
+
+def main(arguments: Sequence[str] | None = None) -> NoReturn:
+    """Entry point of the console script."""
+    carry_out(witness, arguments)
+
+
+if __name__ == "__main__":
+    main()

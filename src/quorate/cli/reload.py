@@ -1,0 +1,134 @@
+"""`quorate reload`: the installed version takes this node over while its services run.
+
+The command tries the installed files, waits for a good moment (`good_moment`), and asks the supervisor, which does the work
+(`host/supervisor/succession`).
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+import time
+from pathlib import Path
+
+import click
+
+from quorate import __version__
+from quorate.host import clock, last_exit, places
+from quorate.host.kept_settings import node_settings
+from quorate.model import settings
+from quorate.model.ids import SECOND
+from quorate.model.reports import ExitCode
+
+from .wrapper import config_option
+
+_LOOK_SECONDS = 0.1
+_STEP_NS = 300 * SECOND  # none takes so long
+_OLD = (
+    "The quorate that runs here cannot be replaced while it runs: it is older than `quorate reload`. Upgrade this node with maintenance "
+    "once (docs/upgrade.md)"
+)
+
+
+class ReloadFailed(Exception):
+    """One sentence."""
+
+
+@click.command()
+@config_option
+@click.option(
+    "--timeout", "timeout_s", default=600, show_default=True, help="How many seconds to wait for a good moment."
+)
+@click.option("--force", is_flag=True, help="Do not wait for a good moment.")
+def reload(config: str | None, timeout_s: int, force: bool) -> int:
+    """Change this node to the installed version while its services run.
+
+    The command replaces all processes of quorate on this node. It stops and moves no service. It waits while the cluster is busy, while a
+    node is lost, and while another node is reloaded. If the installed version cannot take over, it says why and changes nothing."""
+    from quorate.supervisor import reloading, trial  # these load the whole program
+
+    from .good_moment import GoodMoment
+
+    path = places.config_path(config).absolute()
+    try:
+        run = places.places(node_settings(path)).run
+        running = reloading.told(run)
+        holder = _holder(run)
+        if last_exit.waiting_supervisor(run):
+            raise ReloadFailed(
+                "quorate waits for a heartbeat link on this node, and runs nothing; restart it: systemctl restart quorate"
+            )
+        if running is None or running.process != holder:
+            raise ReloadFailed(
+                _OLD if holder else "quorate does not run on this node; start it: systemctl start quorate"
+            )
+        chosen = trial.examine(path, running.format)
+        moment = GoodMoment(places.places(chosen), chosen, lambda text: click.echo(text, err=True))
+        moment.claim() if force else moment.take(timeout_s)
+        try:
+            problems = _carry_out(run, running.process)
+            moment.settle()
+        finally:
+            moment.release()
+    except (places.PlaceError, settings.SettingsError, trial.Unfit) as error:
+        click.echo(f"{error}\nNothing has changed.", err=True)
+        return ExitCode.CONFIG
+    except TimeoutError as error:
+        click.echo(f"{error}\nNothing has changed. To go on all the same: quorate reload --force", err=True)
+        return ExitCode.TIMEOUT
+    except ReloadFailed as error:
+        click.echo(str(error), err=True)
+        return ExitCode.ERROR
+    for problem in problems:
+        click.echo(f"Not done: {problem}", err=True)
+    click.echo(_outcome(chosen.node, running.version))
+    return ExitCode.ERROR if problems else 0
+
+
+def _outcome(node: str, before: str) -> str:
+    """The sentence that says which version runs after a reload. Between two builds of one version the number says nothing."""
+    return f"{node} runs version {__version__}" + (
+        ", as before, from the build that is installed now" if before == __version__ else f" (before: {before})"
+    )
+
+
+def _carry_out(run: Path, process: int) -> tuple[str, ...]:
+    """What was not done, and why. Raises ReloadFailed where nothing was, or where it is not known."""
+    from quorate.supervisor import reloading
+
+    request = os.urandom(8).hex()
+    try:
+        reloading.ask(run, reloading.ReloadRequest(request, sys.executable, takes_sockets=True))
+    except OSError as error:
+        remedy = "run as root" if isinstance(error, PermissionError) else "nothing has changed; free some space there"
+        raise ReloadFailed(f"{run}: cannot be written: {error.strerror}; {remedy}") from None
+    step, since, has_begun = "", clock.now(), False
+    while clock.now() < since + _STEP_NS:
+        told = reloading.told(run)
+        if told is not None and told.request == request:
+            has_begun = has_begun or told.has_begun
+            if told.is_over and has_begun:
+                return told.problems
+            if told.is_over:
+                raise ReloadFailed(f"This node is not reloaded, and nothing has changed: {'; '.join(told.problems)}")
+            if told.step != step:
+                step, since = told.step, clock.now()
+        if not _lives(process):
+            raise ReloadFailed("quorate has ended on this node meanwhile: see its log")
+        time.sleep(_LOOK_SECONDS)
+    raise ReloadFailed(
+        f"The reload has not gone on for {_STEP_NS // SECOND} s ({step or 'the supervisor does not answer'}): see the log"
+    )
+
+
+def _lives(process: int) -> bool:
+    return os.path.exists(f"/proc/{process}")
+
+
+def _holder(run: Path) -> int:
+    """The supervisor that runs there, of whatever version; 0: none."""
+    try:
+        holder = int((run / "supervisor.lock").read_text(errors="replace"))
+    except (OSError, ValueError):
+        return 0
+    return holder if _lives(holder) else 0

@@ -1,0 +1,281 @@
+"""`quorate replay`: shows what each node knew at a moment."""
+
+from __future__ import annotations
+
+import io
+import os
+import shlex
+from collections import deque
+from collections.abc import Generator, Iterator, Mapping, Sequence
+from pathlib import Path
+
+import click
+
+from quorate import __version__
+from quorate.analysis.replay import sources, terminal
+from quorate.analysis.replay.player import CheckpointError, Player, ReplayedEvent
+from quorate.analysis.replay.sources import Film, FoundRecordings, find
+from quorate.analysis.replay.terminal import clock, say
+from quorate.base.locations import config_file
+from quorate.core import effects as fx
+from quorate.core.events import Situation
+from quorate.model.ids import SECOND
+from quorate.model.messages import protocol
+from quorate.model.state.recording import DIRECTORY
+from quorate.model.words.reports import sentence
+from quorate.tools import overview, pacemaker_commands
+from quorate.tools.client import ANSWER_SECONDS, AnswerT, raw_settings
+from quorate.tools.failure import CommandFailed, Exit
+from quorate.tools.invocation import Invocation
+
+# What a node that is played knew at a moment, what it could do, and why: in words.
+
+
+SAID_NS = 10 * SECOND  # so far back the node's own words are shown
+SAID_MAX = 20
+LOOKING = (
+    "crm_mon",
+    "crm_node",
+    "crm_resource",
+    "cibadmin",
+    "crm_attribute",
+    "crm_failcount",
+    "crm_verify",
+    "corosync-quorumtool",
+    "corosync-cfgtool",
+)
+_RIGHTS = {
+    "all": "may do nothing",
+    "keep": "may not keep its services",
+    "fence": "may not fence",
+    "write": "may not change the configuration",
+    "take-over": "may not take over services",
+}
+_REASONS = {
+    "no-view": "it is in no group",
+    "not-synced": "it has not agreed with the others on a state yet",
+    "votes": "too few votes",
+    "vetoed": "the engine has no quorum",
+    "wait-for-all": "it has not seen all nodes since it started",
+    "engine": "the others may have another engine, and it has not looked there yet",
+    "files": "the files of the nodes differ in who votes",
+    "epoch-not-durable": "not enough nodes have the state on their disks yet",
+}
+_ABOUT = {"unsettled": "services may still run on", "unheard": "no answer yet from the arbiter"}
+
+
+class PlayedWire:
+    """Any command asks a manager that is played. Nothing changes: it stands at its moment."""
+
+    client = "quorate"
+    user = "root"
+
+    def __init__(self, player: Player) -> None:
+        self._player = player
+        self._serial = 0
+
+    def new_key(self) -> str:
+        return f"replay-{self.next_serial()}"
+
+    def next_serial(self) -> int:
+        self._serial += 1
+        return self._serial
+
+    def ask(self, request: protocol.Request, answer: type[AnswerT], *, timeout: float = ANSWER_SECONDS) -> AnswerT:
+        found = self._player.ask(request)
+        if not isinstance(found, answer):
+            raise CommandFailed(Exit.UNIMPLEMENT_FEATURE, "a recording can be looked at, not changed")
+        return found
+
+    def change(self, request: protocol.Request, request_key: str, *, timeout: float = ANSWER_SECONDS) -> protocol.Reply:
+        raise CommandFailed(Exit.UNIMPLEMENT_FEATURE, "a recording can be looked at, not changed")
+
+    def close(self) -> None:
+        return
+
+
+def run_command(player: Player, words: Sequence[str]) -> tuple[int, str]:
+    """A command such as crm_mon, as if it had been typed on the node at that moment: its exit code, and what it said."""
+    if words[0] not in LOOKING or any(map(_acts, words)):
+        raise CommandFailed(Exit.USAGE, f"{' '.join(words)!r} does not only look; these do: {', '.join(LOOKING)}")
+    said = io.StringIO()
+    wall = player.wall_ns / SECOND
+    call = Invocation(
+        name=words[0],
+        args=list(words[1:]),
+        out=said,
+        err=said,
+        user="root",
+        wall=lambda: wall,
+        wire=PlayedWire(player),
+        asks_agents=False,
+    )
+    return pacemaker_commands.execute(call), said.getvalue()
+
+
+def _acts(word: str) -> bool:
+    """An option, perhaps cut short, that runs agents on this machine or waits."""
+    name = word[2:].partition("=")[0] if word.startswith("--") else ""
+    return bool(name) and any(long.startswith(name) for long in pacemaker_commands.LONG_RUNNING)
+
+
+def _knowledge_lines(player: Player, steps: Sequence[ReplayedEvent]) -> Iterator[str]:
+    """What the manager knew at this moment, in lines for people. `steps`: the last ones."""
+    wire = PlayedWire(player)
+    reply = wire.ask(protocol.StatusQuery(serial=wire.next_serial(), cib=False), protocol.StatusReply)
+    yield from overview.describe(reply).splitlines()
+    yield from ("", *_may_not(player.manager.situation))
+    yield from _fencing(reply.fences)
+    yield from (
+        "",
+        *run_command(player, ("crm_mon", "-1", "-r", "--include=none,resources"))[1].strip("\n").splitlines(),
+    )
+    said = list(_said(player, steps))
+    if said:
+        yield from ("", "What it said in the last seconds:", *said[-SAID_MAX:])
+
+
+def _may_not(situation: Situation) -> Iterator[str]:
+    for right, reason in situation.rights.why:
+        kind, _, names = reason.partition(":")
+        why = (
+            f"{_ABOUT[kind]} {names.replace(',', ', ')}"
+            if kind in _ABOUT
+            else _REASONS.get(reason, f"the arbiter objects: {reason}")
+        )
+        yield f"It {_RIGHTS.get(right, right)}: {why}"
+
+
+def _fencing(fences: Sequence[protocol.FenceRecord]) -> Iterator[str]:
+    for each in fences:
+        if each.state == "pending":
+            yield f"Fencing: {each.action} of {each.target} by {each.executor or 'nobody yet'} is under way; cause: {each.cause}"
+
+
+def _said(player: Player, steps: Sequence[ReplayedEvent]) -> Iterator[str]:
+    for step in steps:
+        for effect in step.effects:
+            if isinstance(effect, fx.Report) and effect.severity != "debug" and step.wall_ns > player.wall_ns - SAID_NS:
+                yield f"  {clock(step.wall_ns)} {effect.severity}: {sentence(effect.code, effect.fields)}"
+
+
+STATE_DEFAULT = "/var/lib/quorate"
+SILENT_NS = 30 * SECOND
+_STEPS_KEPT = 2_000
+
+
+def own_recording(environ: Mapping[str, str]) -> Path:
+    """The directory of this node's recordings."""
+    try:
+        settings = raw_settings(config_file(environ))
+    except (OSError, ValueError):  # a broken node is what one wants to look at
+        settings = {}
+    return Path(str(settings.get("state_dir") or STATE_DEFAULT)) / DIRECTORY
+
+
+def lines(path: Path, at: str | None, only: str | None, command: str | None) -> Iterator[str]:
+    """The whole output. Raises CommandFailed."""
+    found = find(path)
+    if only is not None and only not in found.films:
+        raise CommandFailed(
+            Exit.NOSUCH, f"there is no recording of {only}; there are: {', '.join(sorted(found.films))}"
+        )
+    yield from (f"Left out: {problem}" for problem in found.problems)
+    reference, at_ns = _moment(found, at, only)
+    begins = min(films[0].opening.wall_ns for films in found.films.values())
+    if at_ns < begins:
+        raise CommandFailed(Exit.NOSUCH, f"the recording begins at {terminal.day(begins)}, after {terminal.day(at_ns)}")
+    yield f"{terminal.day(at_ns)} by the clock of {reference}"
+    played: list[bool] = []
+    for node, film, moment_ns in _films(found, reference, at_ns, only):
+        yield ""
+        if film is None:
+            yield f"== {node}: nothing is recorded of that time"
+        else:
+            played.append((yield from _of_node(film, moment_ns, command, is_last=film is found.films[node][-1])))
+    if not any(played):
+        raise CommandFailed(Exit.DATAERR if played else Exit.NOSUCH, "no recording of that time can be played")
+
+
+def _moment(found: FoundRecordings, at: str | None, only: str | None) -> tuple[str, int]:
+    """The moment to show, and the node by whose clock it counts. That is the first node that has recorded that time, for clocks may
+    differ."""
+    last = {node: sources.ends_ns(films[-1]) for node, films in sorted(found.films.items())}
+    latest = only or max(last, key=lambda node: last[node])
+    if at is None:
+        return latest, last[latest]
+    at_ns = terminal.moment(at, last[latest])
+    having = (
+        node
+        for node in last
+        if only in (None, node) and found.films[node][0].opening.wall_ns <= at_ns <= last[node] + SECOND
+    )
+    return next(having, latest), at_ns
+
+
+def _films(
+    found: FoundRecordings, reference: str, at_ns: int, only: str | None
+) -> Iterator[tuple[str, Film | None, int]]:
+    """The file of each node that covers a moment, and that moment by the node's own clock."""
+    first = sources.covering(found.films[reference], at_ns)
+    known = sources.messages(first) if first is not None else {}
+    for node, films in sorted(found.films.items()):
+        if only is not None and node != only:
+            continue
+        moment_ns = at_ns if node == reference else at_ns + sources.ahead_ns(known, films, at_ns)
+        yield node, sources.covering(films, moment_ns), moment_ns
+
+
+def _of_node(film: Film, until_ns: int, command: str | None, *, is_last: bool) -> Generator[str, None, bool]:
+    """Yield the output for one node, and return whether its recording could be played."""
+    opening = film.opening
+    if opening.release != __version__:
+        yield f"== {opening.node}: recorded by release {opening.release}, played by {__version__}: what it would do may differ"
+    try:
+        player = Player(film)
+    except CheckpointError as error:
+        yield f"== {opening.node}: {film.name} cannot be played: {error}"
+        return False
+    steps: deque[ReplayedEvent] = deque(player.steps(until_ns), maxlen=_STEPS_KEPT)
+    yield f"== {opening.node} at {terminal.clock(player.wall_ns)}: {exactness(player)}"
+    if player.problem:
+        yield f"! {player.problem}"
+    elif is_last and until_ns - player.wall_ns > SILENT_NS:
+        yield f"! nothing of it is recorded after {terminal.clock(player.wall_ns)}: perhaps it had lost its power"
+    if player.is_between_views:
+        yield "! the membership is changing: the node has not agreed on a state with the others yet, so quorum and DC are not final"
+    if command is None:
+        yield from _knowledge_lines(player, list(steps))
+    else:
+        yield from run_command(player, _words(command))[1].rstrip("\n").split("\n")
+    return player.events > 0 or not player.problem
+
+
+def _words(command: str) -> list[str]:
+    try:
+        words = shlex.split(command)
+    except ValueError as error:
+        raise CommandFailed(Exit.USAGE, f"--command {command}: {error}") from None
+    if not words:
+        raise CommandFailed(Exit.USAGE, "--command needs a command, such as 'crm_mon -1'")
+    return words
+
+
+def exactness(player: Player) -> str:
+    if player.differing:
+        return f"NOT EXACT: {player.differing} of {player.events} events have other effects than they had then"
+    return f"exact, each of {player.events} events has the effects that it had then"
+
+
+@click.command(context_settings={"help_option_names": ["-h", "--help"]})
+@click.argument("recording", required=False)
+@click.option(
+    "--at", help="The moment: 03:12:07, or '2026-11-21 03:12:07' (default: the end of the recording).", metavar="TIME"
+)
+@click.option("-N", "--node", help="Show only this node.")
+@click.option("-c", "--command", help="Show what this command would have said on each node, such as 'crm_mon -1'.")
+def replay(recording: str | None, at: str | None, node: str | None, command: str | None) -> None:
+    """Show what each node knew at a moment, what it could do, and why.
+
+    RECORDING is a report (an archive or a directory), or a directory with recordings. The default is the recording of this node."""
+    say(lines(Path(recording) if recording is not None else own_recording(os.environ), at, node, command))

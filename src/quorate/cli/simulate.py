@@ -1,0 +1,50 @@
+"""`quorate simulate`: the command around the simulator's campaigns."""
+
+from __future__ import annotations
+
+import gc
+
+import click
+
+DAILY = "--daily"
+LIFE = "--life"
+SERVICES = "--services"
+STORAGE = "--storage"
+STORE = "--store"
+
+
+@click.command(
+    context_settings={"ignore_unknown_options": True, "allow_extra_args": True, "help_option_names": []},
+    add_help_option=False,
+)
+@click.argument("arguments", nargs=-1, type=click.UNPROCESSED)
+def simulate(arguments: tuple[str, ...]) -> None:
+    """Run simulated clusters with random faults, in virtual time. The same seed gives the same run."""
+    gc.set_threshold(
+        50_000, 20, 50
+    )  # a tenth of the time: a simulated cluster is many objects, and few of them are in cycles
+    if DAILY in arguments:
+        from quorate.analysis.shell import crm
+        from quorate.simulation.campaigns.daily import campaign as daily
+        from quorate.simulation.campaigns.daily.mutants import BUGS
+
+        raise SystemExit(daily.main([each for each in arguments if each != DAILY], crm, BUGS))
+    if LIFE in arguments:
+        from quorate.simulation.campaigns.life import campaign as life
+
+        raise SystemExit(life.main([each for each in arguments if each != LIFE]))
+    if SERVICES in arguments:
+        from quorate.simulation.campaigns.watching import campaign as services
+
+        raise SystemExit(services.main([argument for argument in arguments if argument != SERVICES]))
+    if STORAGE in arguments:
+        from quorate.simulation.campaigns.storage import campaign as storage
+
+        raise SystemExit(storage.main([each for each in arguments if each != STORAGE]))
+    if STORE in arguments:
+        from quorate.simulation.campaigns.store import campaign as store
+
+        raise SystemExit(store.main([each for each in arguments if each != STORE]))
+    from quorate.simulation.campaigns.random_faults import command
+
+    raise SystemExit(command.main(list(arguments)))

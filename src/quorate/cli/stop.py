@@ -1,0 +1,128 @@
+"""`quorate stop`: the clean departure of this node, or of another, asked for through the manager's socket."""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import signal
+import sys
+import time
+from pathlib import Path
+
+import click
+
+from quorate.host import clock, last_exit, places
+from quorate.host.manager_client import ask
+from quorate.host.sockets.exchange import NotRunning
+from quorate.model import settings
+from quorate.model.ids import SECOND
+from quorate.model.messages import protocol
+from quorate.model.reports import ExitCode
+from quorate.model.words import in_words
+
+from .wrapper import config_option
+
+_POLL_SECONDS = 0.05
+
+
+@click.command()
+@config_option
+@click.option(
+    "--node", default=None, help="Stop this node of the cluster. Default: the node where you run the command."
+)
+@click.option(
+    "--timeout", "timeout_s", default=300, show_default=True, help="How many seconds to wait until the node has left."
+)
+@click.option(
+    "--force", is_flag=True, help="Do not ask. Stop the node even if the cluster then loses quorum or a service."
+)
+def stop(config: str | None, node: str | None, timeout_s: int, force: bool) -> int:
+    """Move the services of this node to other nodes, and stop it.
+
+    The command first checks whether the cluster would lose quorum or a service. It returns when the node has left the cluster."""
+    try:
+        chosen = places.load_settings(places.config_path(config))
+        where = places.places(chosen)
+        remote = node is not None and node != chosen.node
+        if not remote and (supervisor := last_exit.waiting_supervisor(where.run)):
+            os.kill(supervisor, signal.SIGTERM)
+            return 0 if wait_until_left(where.run, timeout_s) else ExitCode.TIMEOUT
+        if not is_worth_it(where.manager_socket, chosen, node or chosen.node, force, timeout_s):
+            click.echo("nothing was done; to stop all the same: quorate stop --force", err=True)
+            return ExitCode.UNSAFE
+        reply = ask(where.manager_socket, protocol.Shutdown(serial=1, request=_request_id(), node=node), timeout_s)
+    except (places.PlaceError, settings.SettingsError) as error:
+        click.echo(str(error), err=True)
+        return ExitCode.CONFIG
+    except NotRunning as error:
+        click.echo(str(error), err=True)
+        return ExitCode.ERROR
+    if isinstance(reply, protocol.Reply) and reply.rc != 0:
+        click.echo(reply.message, err=True)
+        return reply.rc
+    if wait_until_gone(where.manager_socket, str(node), timeout_s) if remote else wait_until_left(where.run, timeout_s):
+        return 0
+    click.echo(f"the node has not left within {timeout_s} s; see its log, or `crm_mon -1` on another node", err=True)
+    return ExitCode.TIMEOUT
+
+
+def is_worth_it(path: Path, chosen: settings.Settings, leaving: str, forced: bool, timeout_s: int) -> bool:
+    """Whether nothing is lost when this node leaves, or somebody wants it all the same. Raises NotRunning."""
+    from quorate.core.doctor import cost_of_leaving
+    from quorate.model.cib import Cib
+
+    status = ask(path, protocol.StatusQuery(serial=1), timeout_s)
+    if not isinstance(status, protocol.StatusReply) or status.cib is None:
+        return True  # it ends, or has nothing to lose yet
+    cib = Cib.parse(status.cib)
+    cost = cost_of_leaving(cib, status, chosen, [leaving], clock.wall())
+    if cost.arbiters:
+        from .arbiters import faults
+
+        cost = cost_of_leaving(cib, status, chosen, [leaving], clock.wall(), silent=faults(chosen))
+    if cost.is_harmless:
+        if cost.arbiters:
+            click.echo(f"note: {in_words(cost.said)}", err=True)
+        return True
+    if not forced and sys.stdin.isatty():
+        return click.confirm(f"{in_words(cost.said)}; go on", err=True)
+    click.echo(f"warning: {in_words(cost.said)}", err=True)
+    return forced
+
+
+def wait_until_gone(path: Path, node: str, timeout_s: int) -> bool:
+    """Wait until another node is not up any more, as this one sees it; a manager that is started again is waited for."""
+    until = clock.now() + timeout_s * SECOND
+    while clock.now() < until:
+        try:
+            status = ask(path, protocol.StatusQuery(serial=1, cib=False), timeout_s)
+        except NotRunning:
+            status = None
+        if isinstance(status, protocol.StatusReply) and not any(
+            each.name == node and each.in_view for each in status.nodes
+        ):
+            return True
+        time.sleep(_POLL_SECONDS)
+    return False
+
+
+def wait_until_left(run: Path, timeout_s: int) -> bool:
+    """Wait until no supervisor holds the run directory."""
+    until = clock.now() + timeout_s * SECOND
+    while clock.now() < until:
+        try:
+            descriptor = os.open(run / "supervisor.lock", os.O_RDWR | os.O_CLOEXEC)
+        except FileNotFoundError:
+            return True
+        try:
+            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            return True
+        except BlockingIOError:
+            time.sleep(_POLL_SECONDS)
+        finally:
+            os.close(descriptor)
+    return False
+
+
+def _request_id() -> str:
+    return f"stop-{os.urandom(8).hex()}"

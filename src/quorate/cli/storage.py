@@ -1,0 +1,265 @@
+"""`quorate storage`, with `create`, `status` and `give-back`. The commands that change a set are in `changing`."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING
+
+import click
+
+from quorate.model.storage_sets import Share
+from quorate.tools.backends import open_backend
+from quorate.tools.commands import resources
+from quorate.tools.failure import CommandFailed, Exit
+from quorate.tools.monitor.storage_sets import Cache, Path, SetState, Whereabouts, states
+from quorate.tools.staging import echo
+from quorate.tools.storage import wanted
+from quorate.tools.storage.create import create as create_set
+from quorate.tools.storage.give_back import give_back as give_sets_back
+
+from . import storage_changes
+from .storage_changes import HELP, from_here, told
+
+if TYPE_CHECKING:
+    _Choice = click.Choice[str]
+else:
+    _Choice = click.Choice  # click 8.1 knows no kinds of choices
+
+
+# The storage sets in plain words, and as values for programs.
+
+
+_CACHES = {
+    Cache.NONE: "no write cache: an answer means that the data is on the disks",
+    Cache.WRITE_BACK: "write cache on (write-back): an answer means that both controllers have the data in {}",
+    Cache.WRITE_THROUGH: "write cache OFF (write-through): an answer means that the data is on the disks",
+    Cache.UNKNOWN: "write cache {}: not known whether it is on",
+}
+
+
+def status_lines(found: Sequence[SetState]) -> list[str]:
+    if not found:
+        return ["There is no storage set; `quorate storage create --help` says how to make one"]
+    width = max(len(each.each.name) for each in found)
+    return [line for each in found for line in _of_set(each, width)]
+
+
+def _of_set(state: SetState, width: int) -> list[str]:
+    blanks = " " * (width + 2)
+    about = [f"{volume}: {_paths(paths, volume in state.unsure)}" for volume, paths in state.paths.items()]
+    about += [f"{share.name}: {_files(share, state)}" for share in state.each.shares]
+    about += [f"port {port}: {_links(links)}" for port, links in state.ports.items()]
+    about.append(_CACHES[state.cache].format(state.each.journal))
+    about += [f"! {state.worry}"] if state.worry else []
+    if state.whereabouts is Whereabouts.AWAY:
+        about.append(f"give it back: quorate storage give-back {state.each.name}")
+    return [f"{state.each.name:<{width}}  {state.sentence}", *(f"{blanks}{line}" for line in about)]
+
+
+def _files(share: Share, state: SetState) -> str:
+    missing = state.unserved[share.name]
+    if missing:
+        return f"no client reaches the files, because {missing[0]} does not run; see why: quorate explain {missing[0]}"
+    if share.name in state.unsure:
+        return "not known whether clients reach the files"
+    return f"clients ({share.clients or 'all'}) reach the files in {share.directory}"
+
+
+def _paths(paths: Sequence[Path], is_unsure: bool) -> str:
+    if is_unsure:
+        return "not known whether clients reach it"
+    if not paths:
+        return "no client reaches it"
+    return "clients reach it by " + " and ".join(_path(path) for path in paths)
+
+
+def _path(path: Path) -> str:
+    remark = path.worry or ("best" if path.is_best else "")
+    return f"{path.node} ({remark})" if remark else path.node
+
+
+def _links(links: Mapping[str, bool | None]) -> str:
+    words = {True: "up", False: "DOWN", None: "not known"}
+    return ", ".join(f"{words[link]} on {node}" for node, link in links.items())
+
+
+def _values(path: Path) -> dict[str, object]:
+    return {"node": path.node, "best": path.is_best, "worry": path.worry or None}
+
+
+def status_values(found: Sequence[SetState]) -> dict[str, object]:
+    return {
+        "sets": [
+            {
+                "set": state.each.name,
+                "resource": state.each.resource,
+                "state": state.whereabouts.value,
+                "node": state.node or None,
+                "home": state.each.home or None,
+                "said": state.sentence,
+                "disks": list(state.each.disks),
+                "journal": state.each.journal or None,
+                "cache": state.cache.value,
+                "worry": state.worry or None,
+                "ports": {port: dict(links) for port, links in state.ports.items()},
+                "unsure": sorted(state.unsure),
+                "volumes": {name: [_values(path) for path in paths] for name, paths in state.paths.items()},
+                "files": {
+                    each.name: {
+                        "directory": each.directory,
+                        "clients": each.clients,
+                        "missing": list(state.unserved[each.name]),
+                    }
+                    for each in state.each.shares
+                },
+            }
+            for state in found
+        ]
+    }
+
+
+class _Exports(_Choice):
+    """DRBD is taken, as release 0.1.0 took it, and not offered: nobody has seen such a set move while somebody writes."""
+
+    def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
+        return value if value == wanted.Export.DRBD.value else super().convert(value, param, ctx)
+
+
+@click.group(context_settings=HELP)
+def storage() -> None:
+    """Create, show, change and give back the RAID sets of two controllers that share disks."""
+
+
+for each in storage_changes.COMMANDS:
+    storage.add_command(each)
+
+
+@storage.command(context_settings=HELP)
+@click.argument("name", metavar="SET")
+@click.option(
+    "--disks",
+    multiple=True,
+    required=True,
+    metavar="DISK,DISK...",
+    help="The disks of the set. Use names that are the same on both controllers.",
+)
+@click.option(
+    "--volume",
+    "volumes",
+    multiple=True,
+    required=True,
+    metavar="NAME[:SIZE]",
+    help="A volume on the set. Use the option once for each volume.",
+)
+@click.option("--home", metavar="CONTROLLER", help="The controller where the set normally runs.")
+@click.option("--export", type=_Exports(["iscsi", "nfs"]), required=True, help="How clients use the volumes.")
+@click.option(
+    "--port",
+    "ports",
+    multiple=True,
+    metavar="INTERFACE",
+    help="The set moves if this network port fails. You can use the option several times.",
+)
+@click.option("--journal", metavar="DEVICE", help="The device for the write cache, which DRBD mirrors.")
+@click.option(
+    "--portal",
+    "portals",
+    multiple=True,
+    metavar="CONTROLLER:ADDRESS,...",
+    help="For iscsi: the addresses at which clients reach each controller.",
+)
+@click.option("--address", metavar="ADDRESS/PREFIX", help="For nfs: the address that moves with the set.")
+@click.option(
+    "--clients",
+    metavar="NETWORK",
+    help="For nfs: the network whose machines may mount the volumes.  [default: the network of the address]",
+)
+@click.option(
+    "--file-system", default="ext4", show_default=True, metavar="TYPE", help="For nfs: the file system of the volumes."
+)
+@click.option("--dry-run", is_flag=True, help="Only show what would change.")
+@click.option("-y", "--yes", is_flag=True, help="Do not ask.")
+@told
+def create(
+    name: str,
+    disks: tuple[str, ...],
+    volumes: tuple[str, ...],
+    home: str | None,
+    export: str,
+    ports: tuple[str, ...],
+    journal: str | None,
+    portals: tuple[str, ...],
+    address: str | None,
+    clients: str | None,
+    file_system: str,
+    dry_run: bool,
+    yes: bool,
+) -> int:
+    """Add the storage set SET, with its volumes and exports, to the configuration.
+
+    The command shows what would change and what the cluster would do. Then it asks you. It writes nothing on the disks."""
+    kind = wanted.Export(export)
+    if not home:
+        raise wanted.refused("a set needs a home, the controller where it belongs: --home CONTROLLER")
+    place = wanted.address_of(address, kind)
+    if kind is wanted.Export.DRBD:
+        told = "moves of such a set were never tested while somebody writes to it; test them before you rely on it"
+        click.echo(f"warning: --export drbd is no longer offered: {told}", err=True)
+    asked = wanted.Wanted(
+        name=wanted.set_of(name),
+        disks=wanted.disks_of(disks),
+        volumes=wanted.volumes_of(volumes),
+        home=home,
+        export=kind,
+        ports=wanted.ports_of(ports),
+        journal=wanted.device_of(journal) if journal else "",
+        portals=wanted.portals_of(portals, kind),
+        address=place,
+        clients=clients or (str(place.network) if place is not None else ""),
+        file_system=file_system,
+    )
+    return create_set(from_here(), asked, dry_run=dry_run, yes=yes)
+
+
+@storage.command(context_settings=HELP)
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@told
+def status(as_json: bool) -> int:
+    """Show each set: where it runs, its home controller, its ports, its exports and its write cache."""
+    call = from_here()
+    backend = open_backend(call)
+    try:
+        found = states(resources.look(backend, call.now()))
+    finally:
+        backend.close()
+    if as_json:
+        click.echo(json.dumps(status_values(found), indent=2))
+    else:
+        echo(status_lines(found))
+    return Exit.OK
+
+
+@storage.command("give-back", context_settings=HELP)
+@click.argument("name", metavar="SET", required=False)
+@click.option(
+    "--all",
+    "everything",
+    is_flag=True,
+    help="Give back all sets that do not run on their home controller, one after the other.",
+)
+@click.option("--dry-run", is_flag=True, help="Only check, and show what would change.")
+@told
+def give_back(name: str | None, everything: bool, dry_run: bool) -> int:
+    """Move SET back to its home controller.
+
+    The command first checks the controller, its ports, the RAID and the write cache. If they are not ready, it refuses and says why.
+    During the move, clients wait for some seconds."""
+    if (name is None) == (not everything):
+        raise CommandFailed(Exit.USAGE, "name one set, or all with --all; `quorate storage status` shows them")
+    call = from_here()
+    backend = open_backend(call)
+    try:
+        return give_sets_back(backend, name, call.now, dry_run=dry_run)
+    finally:
+        backend.close()

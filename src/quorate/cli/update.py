@@ -1,0 +1,450 @@
+"""`quorate update [--plan]`, and `quorate update status | resume | abandon`.
+
+The command only plans, and looks on. The cluster carries the run, so it goes on when this program, its terminal or its machine is gone.
+"""
+
+from __future__ import annotations
+
+import functools
+import json
+import re
+import secrets
+import shlex
+import signal
+import time
+from collections.abc import Callable, Iterable
+from contextlib import closing
+from typing import TYPE_CHECKING, Concatenate, ParamSpec
+
+import click
+from msgspec.structs import replace
+
+from quorate.analysis.update.cluster import UpdatedCluster
+from quorate.core.update.telling import cause_of, standing
+from quorate.host import clock
+from quorate.model.cib import Cib
+from quorate.model.cib.remotes import remote_nodes
+from quorate.model.harmless import one_line
+from quorate.model.ids import SECOND
+from quorate.model.node_names import as_known
+from quorate.model.settings import SettingsError
+from quorate.model.update import AT_REST, Options, Reboot, Turn, UpdateRun, UpdateStep
+from quorate.model.words import in_words
+from quorate.tools.failure import CommandFailed, Exit
+from quorate.tools.staging import is_agreed
+
+if TYPE_CHECKING:
+    from quorate.analysis.update.plan import UpdatePlan
+    from quorate.analysis.update.predicted import Prediction
+
+REFUSED, STOPPED, RUNS = 1, 2, 3  # exit codes
+LOOK_SECONDS, CATCH_UP_SECONDS = 0.5, 5.0
+WINDOW_MINUTES_MIN = 10
+_HELP = {"help_option_names": ["-h", "--help"]}
+_DEFAULTS = Options()
+_P = ParamSpec("_P")
+
+
+def _window(context: click.Context, option: click.Parameter, text: str | None) -> tuple[int, int] | None:
+    if text is None:
+        return None
+    found = re.fullmatch(r"([01]?[0-9]|2[0-3]):([0-5][0-9])-([01]?[0-9]|2[0-4]):([0-5][0-9])", text.strip())
+    if found is None or int(found[3]) * 60 + int(found[4]) > 24 * 60:
+        raise click.BadParameter("give two times of the day, such as 02:00-05:00")
+    start, end = int(found[1]) * 60 + int(found[2]), (int(found[3]) * 60 + int(found[4])) % (24 * 60)
+    if (end - start) % (24 * 60) < WINDOW_MINUTES_MIN:
+        raise click.BadParameter(
+            f"the window is too short for a node; give at least {WINDOW_MINUTES_MIN} minutes, and less than a day"
+        )
+    return start, end
+
+
+def _words(context: click.Context, option: click.Parameter, text: str | None) -> tuple[str, ...]:
+    """A program with its arguments. No shell reads it."""
+    if text is None:
+        return ()
+    try:
+        words = tuple(shlex.split(text))
+    except ValueError as error:
+        raise click.BadParameter(str(error).lower()) from None
+    if not words or not words[0].startswith("/") or not text.isprintable():
+        raise click.BadParameter(
+            "give the whole path of a program that every node has, such as /usr/local/sbin/check-web"
+        )
+    return words
+
+
+def _with_cluster(work: Callable[Concatenate[UpdatedCluster, _P], int]) -> Callable[_P, int]:
+    @functools.wraps(work)
+    def run(*given: _P.args, **named: _P.kwargs) -> int:
+        try:
+            with closing(UpdatedCluster()) as cluster:
+                return work(cluster, *given, **named)
+        except CommandFailed as failure:
+            click.echo(f"quorate: {one_line(failure.message)}", err=True)
+            return REFUSED if failure.code == Exit.UNSAFE else int(failure.code)
+
+    return run
+
+
+def _echo(lines: Iterable[str]) -> None:
+    for line in lines:
+        click.echo(one_line(line))
+
+
+@click.group(
+    context_settings=_HELP,
+    invoke_without_command=True,
+    epilog="Exit codes: 0 it is done, held or planned; 1 nothing was done; 2 it has stopped; 3 it still runs.",
+)
+@click.option("--plan", "only_plans", is_flag=True, help="Only show the plan. Nothing is installed or moved.")
+@click.option(
+    "--reboot",
+    type=click.Choice(["never", "when-needed", "always"]),
+    default=_DEFAULTS.reboot,
+    show_default=True,
+    help="Whether a node reboots after its packages are installed.",
+)
+@click.option("--only", multiple=True, metavar="NODE", help="Update only this node. May be given several times.")
+@click.option("--between", callback=_window, metavar="HH:MM-HH:MM", help="Begin a node only in this time of the day.")
+@click.option(
+    "--hold-after",
+    type=click.IntRange(1),
+    metavar="COUNT",
+    help="After so many nodes, wait for `quorate update resume`.",
+)
+@click.option(
+    "--program", callback=_words, metavar="PROGRAM", help="Run this on each node in place of the package manager."
+)
+@click.option(
+    "--check",
+    callback=_words,
+    metavar="PROGRAM",
+    help="Run this on each node when it has its services. It must end with 0.",
+)
+@click.option(
+    "--timeout",
+    "timeout_s",
+    type=click.IntRange(10, 86_400),
+    default=_DEFAULTS.timeout_s,
+    show_default=True,
+    metavar="SECONDS",
+    help="How long a step may take. To install and to reboot is one step.",
+)
+@click.option(
+    "--watch",
+    "watch_s",
+    type=click.IntRange(0, 86_400),
+    default=_DEFAULTS.watch_s,
+    show_default=True,
+    metavar="SECONDS",
+    help="How long services must run on a patched node before the next one follows.",
+)
+@click.option(
+    "--may-stop", multiple=True, metavar="SERVICE", help="This service may be down while its only node is out."
+)
+@click.option("--without-drill", is_flag=True, help="Do not compare the nodes as `quorate drill --check` does.")
+@click.option("--no-wait", is_flag=True, help="Return when the run has begun.")
+@click.option("-v", "--verbose", is_flag=True, help="List all packages in the plan.")
+@click.option("-y", "--yes", is_flag=True, help="Do not ask.")
+@click.pass_context
+def update(
+    context: click.Context,
+    only_plans: bool,
+    reboot: Reboot,
+    only: tuple[str, ...],
+    between: tuple[int, int] | None,
+    hold_after: int | None,
+    program: tuple[str, ...],
+    check: tuple[str, ...],
+    timeout_s: int,
+    watch_s: int,
+    may_stop: tuple[str, ...],
+    without_drill: bool,
+    no_wait: bool,
+    verbose: bool,
+    yes: bool,
+) -> int:
+    """Install updates and reboot, one node after the other.
+
+    The command shows its plan, and asks. Then each node is emptied, installs, reboots when needed, and is checked. The run stops at the
+    first doubt. It goes on when this command ends, or a node fails."""
+    if context.invoked_subcommand is not None:
+        if any(context.get_parameter_source(name) is click.core.ParameterSource.COMMANDLINE for name in context.params):
+            raise click.UsageError(
+                f"options of a new update do not go with `{context.invoked_subcommand}`: a run keeps those that it has"
+            )
+        return 0
+    options = Options(
+        reboot=reboot,
+        program=program,
+        check=check,
+        between=between,
+        hold_after=hold_after or 0,
+        timeout_s=timeout_s,
+        watch_s=watch_s,
+        may_stop=may_stop,
+        is_drilled=not without_drill,
+    )
+    return _updated(options, only, only_plans=only_plans, waits=not no_wait, is_verbose=verbose, yes=yes)
+
+
+def _as_interrupt(number: int, frame: object) -> None:
+    raise KeyboardInterrupt
+
+
+@_with_cluster
+def _updated(
+    cluster: UpdatedCluster,
+    options: Options,
+    only: tuple[str, ...],
+    *,
+    only_plans: bool,
+    waits: bool,
+    is_verbose: bool,
+    yes: bool,
+) -> int:
+    cluster.settings()
+    cluster.updates()
+    status, cib = cluster.whole()
+    known = [*(node.name for node in status.nodes), *remote_nodes(cib)]
+    turns = tuple(
+        Turn(node=as_known(name, known)) for name in [name for each in only for name in each.split(",")] or known
+    )
+    run = secrets.token_hex(6)
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, _as_interrupt)
+    signal.signal(signal.SIGPIPE, signal.SIG_IGN)  # `| head` must not leave the plan behind
+    cluster.wish("plan", run, turns, _with_parts(options, cib))
+    is_begun = False
+    try:
+        plan = _shown_plan(cluster, run, is_verbose)
+        if plan is None or only_plans or not plan.working:
+            return REFUSED if plan is None else 0
+        if not yes and not is_agreed("Begin", "Nothing was installed or moved"):
+            return REFUSED
+        cluster.wish("begin", run, plan.turns)
+        is_begun = True
+    except (KeyboardInterrupt, click.Abort):
+        click.echo("\nNothing was installed or moved", err=True)
+        return REFUSED
+    finally:
+        if not is_begun:
+            _drop(cluster, run)
+    return _followed(cluster, run) if waits else _left_running()
+
+
+def _with_parts(options: Options, cib: Cib) -> Options:
+    """A group that may stop stands for its primitives. Raises CommandFailed for a name that does not exist."""
+    from quorate.analysis.drill.services import services
+
+    named = services(cib, int(time.time()), options.may_stop) if options.may_stop else ()
+    return replace(options, may_stop=tuple(part for service in named for part in service.parts))
+
+
+def _drop(cluster: UpdatedCluster, run: str) -> None:
+    try:
+        if (present := cluster.updates().run) is not None and present.id == run:
+            cluster.wish("abandon", run)
+    except CommandFailed as failure:
+        click.echo(
+            f"quorate: the plan is left in the cluster ({failure.message}); `quorate update abandon` drops it", err=True
+        )
+
+
+def _shown_plan(cluster: UpdatedCluster, id: str, is_verbose: bool) -> UpdatePlan | None:
+    """Wait for the nodes' surveys, then make the plan and show it. None: it is refused, and that was said."""
+    from quorate.analysis.update import text
+    from quorate.analysis.update.plan import lacks, planned
+
+    click.echo("Asking the nodes what they would install ...")
+    while (run := cluster.updates().run) is not None and run.id == id and run.step is UpdateStep.SURVEYING:
+        time.sleep(LOOK_SECONDS)
+    if run is None or run.id != id or run.step is not UpdateStep.PLANNED:
+        return _refused(
+            [in_words(cause_of(run)) if run is not None and run.id == id else "somebody has abandoned this update"]
+        )
+    surveys = {
+        node: word.survey
+        for node, word in cluster.words().items()
+        if word.survey is not None and word.key.startswith(id)
+    }
+    if silent := [turn.node for turn in run.turns if turn.node not in surveys]:
+        return _refused([f"{' and '.join(silent)} has left the cluster meanwhile; begin again"])
+    status, cib = cluster.whole()
+    plan = planned(run, surveys, status, cib, cluster.settings(), int(time.time()))
+    objections = list(plan.objections)
+    if plan.working and not objections and run.options.is_drilled:
+        click.echo("Asking them whether they could start the services ...")
+        found = lacks(cluster.environ, status, cib, report=click.echo)
+        objections = [f"{each} (`quorate drill --check`; --without-drill goes on all the same)" for each in found]
+    _echo(text.of_plan(plan, _prediction(plan) if plan.working and not objections else None, is_verbose=is_verbose))
+    return _refused(objections) if objections else plan
+
+
+def _prediction(plan: UpdatePlan) -> Prediction:
+    from quorate.analysis.proof.inputs import NothingToProve, read
+    from quorate.analysis.update.predicted import Prediction, predicted
+
+    click.echo("Simulating the run ...")
+    try:
+        return predicted(read(None, None), plan, int(time.time()))
+    except (NothingToProve, SettingsError) as error:
+        return Prediction(problem=f"the cluster cannot be played: {error}")
+
+
+def _refused(reasons: Iterable[str]) -> UpdatePlan | None:
+    for reason in reasons:
+        click.echo(f"quorate: {one_line(reason)}", err=True)
+    click.echo("Nothing was installed or moved", err=True)
+    return None
+
+
+def _left_running() -> int:
+    click.echo(
+        "The update goes on in the cluster. `quorate update status` shows it, and `quorate update abandon` ends it"
+    )
+    return RUNS
+
+
+def _followed(cluster: UpdatedCluster, id: str) -> int:
+    """Print each step of a run in a line, until the run is over or waits for a person. This node is out of the cluster for a time."""
+    from quorate.analysis.update import text
+
+    last = ""
+    try:
+        while True:
+            try:
+                updates = cluster.updates()
+            except CommandFailed as failure:
+                if failure.code not in (Exit.DISCONNECT, Exit.TIMEOUT):
+                    raise
+                run, line = (
+                    None,
+                    "This node is out of the cluster. The others go on; there `quorate update status` shows the run",
+                )
+            else:
+                run = next(
+                    (each for each in (updates.run, *updates.earlier) if each is not None and each.id == id), None
+                )
+                if run is None:
+                    raise CommandFailed(Exit.NOSUCH, "Somebody has abandoned the update")
+                line = in_words(standing(run))
+            if line != last:
+                last = line
+                _echo([f"{time.strftime('%H:%M:%S')} {line.removeprefix('An update runs: ')}"])
+            if run is not None and run.step in (*AT_REST, UpdateStep.DONE, UpdateStep.ABANDONED):
+                _echo(text.of_turns(run))
+                return _code_of(run)
+            time.sleep(LOOK_SECONDS)
+    except KeyboardInterrupt:
+        click.echo()
+        return _left_running()
+
+
+def _code_of(run: UpdateRun) -> int:
+    return {UpdateStep.DONE: 0, UpdateStep.HELD: 0, UpdateStep.STOPPED: STOPPED, UpdateStep.ABANDONED: STOPPED}.get(
+        run.step, RUNS
+    )
+
+
+@update.command(context_settings=_HELP)
+@click.option("--wait", "waits", is_flag=True, help="Follow the run until it is over, held or stopped.")
+@click.option("--json", "is_json", is_flag=True, help="Print JSON.")
+@_with_cluster
+def status(cluster: UpdatedCluster, waits: bool, is_json: bool) -> int:
+    """Show the update that runs, or the last one."""
+    from quorate.analysis.update import text
+
+    if waits and is_json:
+        raise click.UsageError("--wait prints lines for people; with --json ask again and again")
+    updates = cluster.updates()
+    run = updates.run or next(reversed(updates.earlier), None)
+    if is_json:
+        click.echo(json.dumps(text.as_values(updates.run, updates.earlier), indent=2))
+    elif waits and updates.run is not None:
+        return _followed(cluster, updates.run.id)
+    else:
+        _echo([f"{updates.rebooting.node} reboots, as its system has asked"] if updates.rebooting is not None else [])
+        _echo(
+            text.of_run(run)
+            if run is not None
+            else ["No update has run yet; `quorate update --plan` shows what one would do"]
+        )
+    return 0 if updates.run is None else _code_of(updates.run)
+
+
+@update.command(context_settings=_HELP)
+@click.option("--no-wait", is_flag=True, help="Return when the run goes on.")
+@_with_cluster
+def resume(cluster: UpdatedCluster, no_wait: bool) -> int:
+    """Go on with an update that is held or has stopped.
+
+    A node about which there was a doubt looks for packages again, and goes through all steps again."""
+    run = cluster.updates().run
+    cluster.wish("resume", run.id if run is not None else "")
+    return _left_running() if no_wait or run is None else _followed(cluster, run.id)
+
+
+@update.command(context_settings=_HELP)
+@_with_cluster
+def abandon(cluster: UpdatedCluster) -> int:
+    """End an update. All nodes take services again.
+
+    A node that installs at the moment completes that, and comes back. Nothing is taken back that was installed."""
+    from quorate.analysis.update import text
+
+    cluster.wish("abandon")
+    updates = cluster.updates()
+    if updates.run is not None:
+        click.echo(f"The update ends when {updates.run.node} is back; `quorate update status --wait` follows it")
+        return RUNS
+    click.echo("The update is abandoned")
+    last = next(reversed(updates.earlier), None)
+    _echo(
+        text.of_turns(last)
+        if last is not None and last.step is UpdateStep.ABANDONED and time.time() - last.step_at < 60
+        else ()
+    )
+    return 0
+
+
+@update.command(hidden=True)
+@click.argument("what", type=click.Choice(["clear", "check"]))
+@click.argument("node")
+@_with_cluster
+def look(cluster: UpdatedCluster, what: str, node: str) -> int:
+    """For the updater, which has no scheduler: can the cluster do without NODE, or could NODE start the services?"""
+    from quorate.analysis.update.plan import lacks
+    from quorate.core.doctor.departure import against_leaving
+    from quorate.tools.setup.check import faulty_arbiters
+
+    told, cib = cluster.whole()
+    run = told.updates.run if told.updates is not None else None
+    options = run.options if run is not None else _DEFAULTS
+    is_member = any(each.name == node for each in told.nodes)
+    settings = cluster.settings() if is_member else None  # a remote node has no quorate.toml, and no courier
+    if what == "clear":
+        silent = tuple(faulty_arbiters(settings)) if settings is not None else ()
+        catches_up = run is not None and any(
+            turn.ended_at for turn in run.turns
+        )  # a replica on the node before this one may
+        end = clock.now() + (options.timeout_s // 2 * SECOND if catches_up else 0)
+        while problem := in_words(
+            against_leaving(cib, told, settings, node, int(time.time()), options.may_stop, silent)
+        ):
+            if clock.now() >= end:
+                break
+            time.sleep(CATCH_UP_SECONDS)
+            told, cib = cluster.whole()
+            if run is None or told.updates is None or told.updates.run is None or told.updates.run.key != run.key:
+                break
+    else:
+        unchecked: list[str] = []
+        is_drilled = settings is not None and options.is_drilled
+        problem = next(lacks(cluster.environ, told, cib, node, report=unchecked.append), "") if is_drilled else ""
+        if unchecked and not problem:  # the updater takes the last lines of a failure as its reason
+            click.echo("\n".join(unchecked))
+    if problem:
+        raise CommandFailed(Exit.UNSAFE, problem)
+    return 0

@@ -1,1 +1,0 @@
-"""Commands that ask one process of this node and end."""

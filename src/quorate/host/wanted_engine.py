@@ -1,0 +1,23 @@
+"""The file in the run directory by which the manager tells the supervisor which engine to run."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import msgspec
+
+from quorate.host import run_reserve
+
+NAME = "engine"
+
+
+class Wanted(msgspec.Struct, frozen=True):
+    """The engine that is wanted from `at` on (BOOTTIME)."""
+
+    engine: str
+    at: int
+
+
+def want(run: Path, wanted: Wanted) -> None:
+    """Tell the supervisor which engine is wanted. Raises OSError."""
+    run_reserve.write(run / NAME, msgspec.json.encode(wanted), 0o644)

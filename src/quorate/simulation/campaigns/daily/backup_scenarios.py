@@ -1,0 +1,62 @@
+"""A saved configuration is brought back whole, with the status of its day, while the cluster is at work."""
+
+from __future__ import annotations
+
+import re
+
+from quorate.model.ids import SECOND
+from quorate.model.messages import protocol
+from quorate.simulation import idle
+from quorate.simulation.world import Violation
+
+from .run import Day
+from .scenarios import Act, move, standby, stop_and_start
+
+ANSWER_NS = 30 * SECOND
+QUIET_NS = 100 * SECOND  # two slow starts, one after the other
+
+
+def backup(day: Day) -> str:
+    """Takes a backup of the CIB. Its admin_epoch is raised, because an older document would be refused."""
+    was_well = day.is_well()
+    saved = _saved(day)
+    if saved is None:
+        return ""
+    between = day.luck.choice((move, standby, stop_and_start))(day)
+    day.wait(0, 6_000)
+    return _brought_back(day, saved, was_well, f"after {between}")
+
+
+def same_backup(day: Day) -> str:
+    """Nothing has changed since it was saved: no service is touched."""
+    was_well = day.is_well()
+    saved = _saved(day)
+    return "" if saved is None else _brought_back(day, saved, was_well, "at once")
+
+
+def _saved(day: Day) -> bytes | None:
+    name = day.pick(joined=True)
+    manager = day.cluster.nodes[name].manager if name is not None else None
+    return None if manager is None else manager.state.cib.serialize()
+
+
+def _brought_back(day: Day, saved: bytes, was_well: bool, when: str) -> str:
+    name = day.pick(joined=True)
+    if name is None:
+        return ""
+    serial, request = day.cluster.new_request("backup")
+    newer = re.sub(rb'admin_epoch="(\d+)"', lambda found: b'admin_epoch="%d"' % (int(found[1]) + 1), saved, count=1)
+    answers: list[protocol.Answer] = []
+    day.cluster.ask(name, protocol.CibChange(serial=serial, request=request, kind="replace", xml=newer), answers.append)
+    end = day.world.now + ANSWER_NS
+    while not answers and day.world.now < end:  # as the command does
+        day.wait(10, 10)
+    if not day.rests(QUIET_NS) and was_well:
+        raise Violation(
+            "late-rest", f"a backup was brought back {when}, and {QUIET_NS // SECOND} s later: {idle.busy(day.cluster)}"
+        )
+    return f"a backup is brought back {when}: {answers}"
+
+
+ACTS: dict[str, Act] = {"backup": backup, "same-backup": same_backup}
+HARMLESS = {"same-backup"}

@@ -1,0 +1,135 @@
+"""`quorate simulate --daily`: all acts of a day, and the command that runs many days and tells of their violations."""
+
+from __future__ import annotations
+
+import functools
+import sys
+import time
+from collections.abc import Callable, Mapping, Sequence
+
+from quorate.model.ids import SECOND
+from quorate.simulation.campaigns.runner import (
+    Bug,
+    Totals,
+    asked_for,
+    caught,
+    counted,
+    first_caught,
+    outcomes,
+    planted,
+    print_violation,
+    replay_options,
+)
+from quorate.simulation.faults.table import FAULTS, Campaign
+
+from . import (
+    backup_scenarios,
+    bundle_scenarios,
+    defences,
+    drill_scenarios,
+    fencing_scenarios,
+    late_scenarios,
+    reload_scenarios,
+    remote_scenarios,
+    scenarios,
+    strangers,
+    update_scenarios,
+)
+from .run import Day, DayOutcome, Playbook, Shell
+
+FAULT_ACTS = {
+    name: functools.partial(Day.suffer, kind=row.fault)
+    for name, row in FAULTS.items()
+    if Campaign.DAILY in row.drawn_by
+}
+NAMED = update_scenarios.ACTS | bundle_scenarios.ACTS | fencing_scenarios.ACTS | strangers.NAMED
+ACTS = (
+    scenarios.ACTS
+    | defences.ACTS
+    | backup_scenarios.ACTS
+    | strangers.STRANGERS
+    | late_scenarios.ACTS
+    | drill_scenarios.ACTS
+    | NAMED
+)
+ACTS |= FAULT_ACTS
+
+
+def _put_right(day: Day) -> None:
+    reload_scenarios.put_right(day)
+    remote_scenarios.put_right(day)
+    defences.with_defence(day)
+    defences.without_letter(day)
+    strangers.lift_ban(day)
+
+
+HARMLESS = scenarios.HARMLESS | backup_scenarios.HARMLESS | strangers.HARMLESS
+BOOK = Playbook(
+    acts=ACTS, harmless=HARMLESS, remote=remote_scenarios.REMOTE, named=NAMED, faults=FAULT_ACTS, put_right=_put_right
+)
+
+
+def play(day: Day) -> DayOutcome:
+    return day.run(BOOK)
+
+
+def run_seed(
+    seed: int, shell: Shell, kinds: tuple[str, ...] = (), pieces: tuple[str, ...] = (), bug: Bug | None = None
+) -> DayOutcome:
+    """One day, perhaps with a planted bug."""
+    with planted(bug):
+        return play(Day(seed, shell, kinds, pieces))
+
+
+def hunt(bug: Bug, seeds: Sequence[int], shell: Shell, jobs: int) -> DayOutcome | None:
+    """The first seed that has a violation with the bug and none without it."""
+    return first_caught(functools.partial(run_seed, shell=shell, pieces=bug.pieces), bug, seeds, jobs)
+
+
+def tell(outcome: DayOutcome, lines: int, chosen: str) -> None:
+    print_violation(outcome, lines, f"--daily{chosen}", f", {outcome.nodes} nodes")
+
+
+def main(arguments: Sequence[str], shell: Shell, bugs: Mapping[str, Bug]) -> int:
+    description = "An administrator's daily work in virtual time: commands, maintenance, upgrades and small troubles, drawn from seeds."
+    options, kinds = asked_for(arguments, "--daily", description, ACTS, bugs)
+    seeds = range(options.first, options.first + options.seeds)
+    if options.mutants:
+        return caught(bugs, seeds, lambda bug: hunt(bug, seeds, shell, options.jobs))
+    bug = bugs.get(options.mutant)
+    kinds = kinds or (bug.acts if bug is not None else ())
+    pieces = bug.pieces if bug is not None else ()
+    run = functools.partial(run_seed, shell=shell, kinds=kinds, pieces=pieces, bug=bug)
+    chosen = replay_options(options)
+    if options.replay is not None:
+        return _replay(run(options.replay), options.trace, chosen)
+    return _campaign(run, seeds, options.jobs, options.trace, chosen)
+
+
+def _replay(outcome: DayOutcome, lines: int, chosen: str) -> int:
+    if outcome.violation:
+        tell(outcome, lines, chosen)
+        return 1
+    print(
+        f"seed {outcome.seed}: no violation, {outcome.virtual_s:.0f} s of virtual time, trace digest {outcome.digest:08x}"
+    )
+    return 0
+
+
+def _campaign(run: Callable[[int], DayOutcome], seeds: Sequence[int], jobs: int, lines: int, chosen: str) -> int:
+    began = time.clock_gettime_ns(time.CLOCK_BOOTTIME)
+    totals = Totals()
+    for outcome in outcomes(run, seeds, jobs):
+        is_first = totals.add(outcome)
+        if outcome.violation:
+            tell(outcome, lines if is_first else 0, chosen)
+        if sys.stderr.isatty() and totals.seeds % 10 == 0:
+            sys.stderr.buffer.write(b"\r%d/%d seeds, %d violations" % (totals.seeds, len(seeds), len(totals.bad_seeds)))
+            sys.stderr.flush()
+    wall = (time.clock_gettime_ns(time.CLOCK_BOOTTIME) - began) / SECOND
+    print(f"{totals.headline()} in {wall:.0f} s, digest {totals.digest:08x}")
+    print(f"acts: {counted(totals.acts)}")
+    if totals.bad_seeds:
+        print(f"violations: {counted(totals.violations)}")
+        print("seeds with violations: " + " ".join(map(str, totals.bad_seeds)))
+    return 1 if totals.bad_seeds else 0

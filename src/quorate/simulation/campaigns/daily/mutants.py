@@ -1,0 +1,459 @@
+"""Planted bugs in an administrator's daily work: each breaks what keeps one kind of fault away, and the simulated days must see it.
+
+They replace functions of the core and of the tools for the time of a run, which themselves have no hooks for it.
+"""
+
+from __future__ import annotations
+
+import functools
+from typing import Any
+from unittest import mock
+
+import msgspec
+
+from quorate.core.controller import Controller, firing, scheduler_runs
+from quorate.core.controller import requests as asking
+from quorate.core.controller.absence import Absence
+from quorate.core.controller.backoff import Backoff
+from quorate.core.controller.firing import Firing
+from quorate.core.controller.transition import Transition
+from quorate.core.executor import activity, results
+from quorate.core.fencing import last_owners, plan, race
+from quorate.core.fencing.turns import Turns
+from quorate.core.manager.engine_restarts import EngineRestarts
+from quorate.core.manager.updating import Updating
+from quorate.core.remotes import Absent, Hosts
+from quorate.core.replication import apply as log
+from quorate.core.replication import establish, guard, saving, unseen
+from quorate.core.scheduler import graph, pipeline
+from quorate.core.scheduler.actions import fencing, probe_orders, under_way
+from quorate.core.scheduler.constraints import locations
+from quorate.core.scheduler.placement import doubts
+from quorate.core.scheduler.working_set import WorkingSet
+from quorate.core.update import sight, steps, updater
+from quorate.model.cib import private, status
+from quorate.model.cib.detour import detour
+from quorate.model.cib.remotes import remote_names
+from quorate.model.entries import ActionResult, HistoryCleared
+from quorate.model.fencing import devices
+from quorate.model.graph import ActionKind
+from quorate.model.rules import evaluate_rule
+from quorate.model.update import UpdateRun, UpdateStep
+from quorate.simulation.campaigns.runner import Bug, register
+from quorate.tools.commands import parameters
+from quorate.tools.pacemaker_commands import crm_ticket, resource_changes
+
+from . import drill_scenarios
+
+BUGS: dict[str, Bug] = {}
+TRUE = ("true", "on", "yes", "y", "1")
+bug = functools.partial(register, BUGS)
+
+
+@bug("each write makes a new plan, also one that changes nothing", "write-the-same", "database")
+def every_write_counts() -> list[Any]:
+    original = log._change
+
+    def change(state: Any, entry: Any, rules: Any) -> Any:
+        return msgspec.structs.replace(original(state, entry, rules), changed=True)
+
+    return [mock.patch.object(log, "_change", change)]
+
+
+@bug("an agent that sets an attribute to the value that it has makes a new plan", "writing-agent")
+def same_attribute_counts() -> list[Any]:
+    original = log._attribute
+    return [
+        mock.patch.object(
+            log, "_attribute", lambda *arguments: msgspec.structs.replace(original(*arguments), changed=True)
+        )
+    ]
+
+
+@bug("of several orders in one call of crm_ticket the last one counts", "booth")
+def last_order_counts() -> list[Any]:
+    original = crm_ticket.order_of
+
+    def order_of(parsed: Any) -> Any:
+        order = original(parsed)
+        return msgspec.structs.replace(order, values=dict(list(order.values.items())[-1:]))
+
+    return [mock.patch.object(crm_ticket, "order_of", order_of)]
+
+
+@bug("tickets are lost when all nodes are upgraded in maintenance mode", "upgrade-with-ticket", "plain")
+def tickets_not_held() -> list[Any]:
+    return [mock.patch.object(saving, "hold_tickets", lambda cib, node, boot_id: None)]
+
+
+@bug("a fence device that has N1 in its list does not know n1", "power stop-that-fails", "capitals plain")
+def device_minds_letters() -> list[Any]:
+    return [mock.patch.object(devices, "ByNodeName", dict)]
+
+
+@bug("a ban on N1 is about nobody where the node is n1", "ban-in-capitals", "plain")
+def ban_minds_letters() -> list[Any]:
+    original = locations.unpack_single
+
+    def unpack_single(ws: Any, element: Any, rsc: Any, role_text: Any, match: Any, set_score: Any = None) -> None:
+        if element.get("node") in (None, *(node.name for node in ws.nodes)):
+            original(ws, element, rsc, role_text, match, set_score)
+
+    return [mock.patch.object(locations, "unpack_single", unpack_single)]
+
+
+@bug("a ban with a date that cannot be read holds on every node", "unreadable-ban")
+def unreadable_date_bans() -> list[Any]:
+    return [
+        mock.patch.object(
+            locations, "evaluate_rule", lambda rule, given: evaluate_rule(rule, given) or bool(given.problems)
+        )
+    ]
+
+
+@bug("the DC does not look again when the time of a rule comes", "left-drill", "plain")
+def dates_not_awaited() -> list[Any]:
+    return [
+        mock.patch.object(scheduler_runs.Recheck, "is_due", lambda self, now, wall: bool(self.end and now >= self.end))
+    ]
+
+
+@bug("a drill has a way there, and none back", "left-drill", "plain")
+def no_way_back() -> list[Any]:
+    return [
+        mock.patch.object(
+            drill_scenarios, "detour", lambda *given, turn, end, **more: detour(*given, turn=turn, end=turn, **more)
+        )
+    ]
+
+
+@bug("the way there has no end", "left-drill", "plain")
+def drill_without_end() -> list[Any]:
+    return [
+        mock.patch.object(
+            drill_scenarios, "detour", lambda *given, turn, end, **more: detour(*given, turn=end, end=end + 1, **more)
+        )
+    ]
+
+
+@bug("a hard drill has only the way back, so a home that boots at once gets the service", "left-drill", "plain")
+def hard_drill_stays() -> list[Any]:
+    def way(resource: str, home: str, target: str, *, mark: str, **times: Any) -> bytes:
+        return detour(resource, home, None if mark else target, **times)
+
+    return [mock.patch.object(drill_scenarios, "detour", way)]
+
+
+@bug("a hard drill moves the service before the power is cut", "left-drill", "plain")
+def hard_drill_moves_first() -> list[Any]:
+    return [mock.patch.object(drill_scenarios, "detour", lambda *given, mark, **times: detour(*given, **times))]
+
+
+@bug("an updater acts on a step that is not committed", "update", "plain")
+def update_before_commit() -> list[Any]:
+    return [mock.patch.object(Updating, "stands", property(lambda self: self._cluster.situation.rights.write))]
+
+
+@bug("a step of an update counts, from whichever state it was decided", "update", "plain")
+def update_twice_begun() -> list[Any]:
+    return [mock.patch.object(guard, "follows", lambda cib, operation: True)]
+
+
+@bug("the mark that empties a node goes when the node leaves", "update", "everywhere")
+def update_mark_dropped() -> list[Any]:
+    enter = steps.enter
+
+    def entered(run: UpdateRun, step: UpdateStep, wall: int, **changes: Any) -> UpdateRun:
+        return enter(run, step, wall, **changes | ({"emptied": ""} if step is UpdateStep.INSTALLING else {}))
+
+    return [mock.patch.object(steps, "enter", entered)]
+
+
+@bug("a node installs while it is a member", "update", "plain")
+def update_as_member() -> list[Any]:
+    return [mock.patch.dict(updater.FIRST_TASKS, {UpdateStep.INSTALLING: updater.Task.INSTALL})]
+
+
+@bug("a node that is late takes services when it comes after all", "bad-update", "everywhere")
+def update_late_forgiven() -> list[Any]:
+    late = steps.late
+    return [mock.patch.object(steps, "late", lambda run, seen: msgspec.structs.replace(late(run, seen), emptied=""))]
+
+
+@bug("an update does not look at failures of services", "bad-update", "plain")
+def update_sees_no_failure() -> list[Any]:
+    return [mock.patch.object(sight, "failures_in", lambda cib: ())]
+
+
+@bug("a node reboots when any node has its turn", "reboots-at-once", "plain")
+def reboot_out_of_turn() -> list[Any]:
+    return [
+        mock.patch.object(
+            updater.Updater, "may_reboot", lambda self, seen: seen is not None and seen.updates.rebooting is not None
+        )
+    ]
+
+
+@bug("who leaves cleanly counts as empty, whatever runs there", "maintenance-ends-too-early unmanaged-upgrade")
+def leaver_is_empty() -> list[Any]:
+    return [mock.patch.object(log, "held", lambda cib, node: ())]
+
+
+@bug(
+    "who is reloaded counts as one whose manager was killed: what runs there is shown as stopped until it was looked for",
+    "reload",
+)
+def reload_forgets() -> list[Any]:
+    return [mock.patch.object(establish, "is_replaced", lambda cib, node: False)]
+
+
+@bug("who is reloaded counts as one that still watches its services", "reload")
+def reload_keeps_monitors() -> list[Any]:
+    return [mock.patch.object(establish, "hand_over", lambda cib, node, active, arrivals: None)]
+
+
+@bug("neither a new plan nor its stops wait until it is known what runs", "restart-manager refresh", "chain")
+def probes_not_awaited() -> list[Any]:
+    return [
+        mock.patch.object(Transition, "has_probes", False),
+        mock.patch.object(probe_orders, "_doubt_stops_nobody", lambda ws, doubted: None),
+    ]
+
+
+@bug("a monitor that a stop has ended before it answered is shown as under way", "stop-while-looked-at")
+def ended_monitor_stays() -> list[Any]:
+    return [mock.patch.object(status, "drop_pending_monitors", lambda cib, node, resource: None)]
+
+
+@bug("a backup that is brought back tells what runs where", "backup")
+def status_of_the_backup() -> list[Any]:
+    return [mock.patch.object(guard, "brings_a_status", lambda operation: False)]
+
+
+@bug(
+    "with the history of a primitive that of the instances goes, into which it was cloned",
+    "clone-the-running refresh",
+    "chain",
+)
+def instances_forgotten() -> list[Any]:
+    def concerns(self: HistoryCleared, resource: str) -> bool:
+        return self.resource in (None, resource, resource.rpartition(":")[0])
+
+    return [mock.patch.object(HistoryCleared, "concerns", concerns)]
+
+
+@bug("a resource that is no longer configured is stopped without its parameters", "delete rename address-then-clone")
+def orphan_without_parameters() -> list[Any]:
+    return [mock.patch.object(activity, "as_it_runs", lambda request, began, seen: request)]
+
+
+@bug("an agent that only fails on a node since its boot has the service running there", "late-daemon", "plain")
+def failed_probe_condemns() -> list[Any]:
+    return [mock.patch.object(unseen, "marks_of", lambda cib, entry, counts: {})]
+
+
+@bug("what may run where its agent only fails is waited for without an end", "never-ready", "plain")
+def waits_for_the_agent() -> list[Any]:
+    return [mock.patch.object(pipeline, "give_up_waiting", lambda ws: None)]
+
+
+@bug("a service is started although another node is in doubt about it", "started-at-boot", "plain")
+def starts_despite_doubt() -> list[Any]:
+    return [mock.patch.object(doubts, "tightened_holds", lambda ws, graph: {})]
+
+
+@bug(
+    "a node stays in doubt about a service for ever, as long as the service runs elsewhere", "started-at-boot", "plain"
+)
+def doubt_never_ends() -> list[Any]:
+    return [mock.patch.object(doubts, "PATIENCE", 1_000)]
+
+
+@bug("each start needs the right to take over, whatever its resource requires", "unfenced-loss", "plain")
+def requires_ignored() -> list[Any]:
+    return [mock.patch.object(graph, "lower_start_right", lambda ws, rsc, task: "")]
+
+
+@bug("a promotion that is under way counts as done for who computes anew", "turmoil-while-promoting", "database")
+def promotion_is_done() -> list[Any]:
+    return [mock.patch.object(under_way, "lasting", lambda ws: frozenset())]
+
+
+@bug("what follows a promotion is told without saying who was promoted", "turmoil-while-promoting", "database")
+def notifications_say_nothing() -> list[Any]:
+    original = asking.action_request
+
+    def action_request(action: Any, key: str) -> Any:
+        request = original(action, key)
+        told = {name: value for name, value in request.meta.items() if not name.startswith("notify_promote_")}
+        return msgspec.structs.replace(request, meta=told)
+
+    return [mock.patch.object(asking, "action_request", action_request)]
+
+
+@bug("what a former DC did not tell is told by nobody", "turmoil-while-promoting", "database")
+def nobody_tells_it() -> list[Any]:
+    return [mock.patch.object(firing, "belated", lambda *known: iter(()))]
+
+
+@bug(
+    "the controller reads for itself whether there is fencing: a word that it does not know is no", "power cut misspell"
+)
+def option_read_twice() -> list[Any]:
+    original = Controller.options
+
+    def options(self: Controller, state: Any) -> Any:
+        said = state.cib.configuration.find("crm_config//nvpair[@name='stonith-enabled']")
+        enabled = said is None or said.get("value", "").lower() in TRUE
+        return msgspec.structs.replace(original(self, state), stonith_enabled=enabled)
+
+    return [mock.patch.object(Controller, "options", options)]
+
+
+@bug("a group is stopped without those of its members that have a word of their own", "stop-group", "web")
+def members_left_out() -> list[Any]:
+    return [mock.patch.object(parameters, "_targets", lambda element, name, kind, verb: [(element, "")])]
+
+
+@bug(
+    "cleanup forgets the failure, and the monitor that goes on failing tells it again",
+    "blocked-until-cleanup",
+    "blocking",
+)
+def cleanup_leaves_it_failing() -> list[Any]:
+    return [mock.patch.object(resource_changes, "_failing", lambda *asked: [])]
+
+
+@bug("an agent that cannot take over parameters is asked to, and its refusal counts as done", "set-parameter")
+def reload_of_what_cannot() -> list[Any]:
+    facts, outcome = results.read_facts, results.outcome
+
+    def read_facts(xml: bytes) -> Any:
+        found = facts(xml)
+        return found if found is None else msgspec.structs.replace(found, restart=())
+
+    def told(event: Any, request: Any) -> results.Outcome:
+        return (0, 0, "") if request.operation in ("reload", "reload-agent") else outcome(event, request)
+
+    return [mock.patch.object(results, "read_facts", read_facts), mock.patch.object(results, "outcome", told)]
+
+
+@bug(
+    "the cluster looks again in the second before a failure expires, and then not for a quarter of an hour",
+    "fails-everywhere",
+    "strict",
+)
+def looks_too_early() -> list[Any]:
+    original = WorkingSet.recheck
+    return [mock.patch.object(WorkingSet, "recheck", lambda self, at: original(self, None if at is None else at - 1))]
+
+
+@bug("a new plan waits for everything that is under way", "recovery", "slow plain")
+def waits_for_the_slow() -> list[Any]:
+    return [mock.patch.object(Controller, "_awaits_a_moment", lambda self, transition, now: transition.is_blocked)]
+
+
+@bug("what fails again and again is tried at full speed", "endless")
+def no_pause() -> list[Any]:
+    return [mock.patch.object(Backoff, "until", lambda self, action, now: 0)]
+
+
+@bug("the node of a killed engine is fenced at once", "restart-engine")
+def engine_not_awaited() -> list[Any]:
+    return [mock.patch.object(EngineRestarts, "look", lambda self, presences, patience_ns, now: None)]
+
+
+@bug(
+    "what is ordered behind a lost node's services is stopped while its fencing is held back", "restart-engine", "chain"
+)
+def stops_before_fencing() -> list[Any]:
+    return [mock.patch.object(Absence, "_now_spared", lambda self, situation, now, state: frozenset())]
+
+
+@bug("of two nodes that lose each other neither gives the other a head start", "cut")
+def no_head_start() -> list[Any]:
+    return [mock.patch.object(race, "head_start_ms", lambda *facts, **named: 0)]
+
+
+@bug("the serving node waits for its next turn after one refused order", "refused-fencing", "plain")
+def no_retry_in_turn() -> list[Any]:
+    original = Turns.wait_ns
+    return [
+        mock.patch.object(Turns, "wait_ns", lambda self, now: original(msgspec.structs.replace(self, open_ns=0), now))
+    ]
+
+
+@bug("what has failed is tried as if for the first time", "stubborn")
+def each_failure_is_new() -> list[Any]:
+    original = Controller._count
+
+    def count(self: Controller, event: Any, now: int, state: Any) -> None:
+        original(self, event, now, state)
+        if isinstance(event.entry, ActionResult) and event.entry.rc:
+            self._backoff.forget(HistoryCleared(request="", node=None, resource=None))
+
+    return [mock.patch.object(Controller, "_count", count)]
+
+
+@bug("without any defence all is started that can be", "without-defence")
+def undefended_all_the_same() -> list[Any]:
+    return [mock.patch.object(pipeline, "note_refused", lambda ws: None)]
+
+
+@bug("what restarts where it was waits for every fencing", "dies-meanwhile", "plain")
+def restarts_wait_for_fencing() -> list[Any]:
+    return [mock.patch.object(fencing, "is_free_of_fencing", lambda ws, rsc, task, node: False)]
+
+
+@bug("the word of a fence device counts that ends nobody", "feigned-fencing", "plain")
+def feigned_fencing_counts() -> list[Any]:
+    return [mock.patch.object(plan, "is_proof", lambda devices, cib, node: True)]
+
+
+@bug("a remote node that is lost counts as fenced before it is", "remote-cut", "remote")
+def remote_needs_no_fencing() -> list[Any]:
+    original = Firing._fence
+
+    def fence(self: Firing, transition: Any, action: Any, now: int, state: Any) -> None:
+        if action.node in remote_names(state.cib):
+            transition.confirm(action)
+        else:
+            original(self, transition, action, now, state)
+
+    return [mock.patch.object(Firing, "_fence", fence)]
+
+
+@bug(
+    "of two nodes that lose each other, what runs on a remote node or in a guest counts for none",
+    "remote-decides",
+    "remote plain",
+)
+def guests_do_not_count() -> list[Any]:
+    return [mock.patch.object(last_owners, "remote_names", lambda cib: ())]
+
+
+@bug("when quorate remote was started again, nobody looks what runs there", "remote-restart-and-death", "remote")
+def remote_not_looked_into() -> list[Any]:
+    return [mock.patch.object(Hosts, "_begun_anew", lambda self, found, here, now: found.open.clear())]
+
+
+@bug("a remote node decides which attributes are private on members", "remote-private", "remote")
+def remote_decides_privacy() -> list[Any]:
+    return [mock.patch.object(private, "_is_remote", lambda cib, state, node: False)]
+
+
+@bug("nobody calls a remote node that was rebooted", "remote-reboot", "remote")
+def remote_not_called() -> list[Any]:
+    return [mock.patch.object(Absent, "_look", lambda self, now, cib: [])]
+
+
+@bug("a container whose daemon is silent counts as stopped, and nobody stops it", "bundle-container-hangs")
+def container_not_stopped() -> list[Any]:
+    original = graph._Builder.render
+
+    def render(self: Any, action: Any) -> Any:
+        drawn = original(self, action)
+        is_it = drawn.operation == "stop" and drawn.resource_type == "podman" and action.rsc.failed
+        return msgspec.structs.replace(drawn, kind=ActionKind.PSEUDO) if is_it else drawn
+
+    return [mock.patch.object(graph._Builder, "render", render)]

@@ -1,0 +1,636 @@
+"""What happens in a day: an administrator's commands as people combine them, and small troubles. Each gives what it did, "" if nothing."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Any
+
+from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.messages import protocol
+from quorate.simulation import idle
+from quorate.simulation.expected import is_hopeless, left_alone, meta_of
+from quorate.simulation.faults.nodes import KillEngine, KillManager, PowerCut, ServiceDies
+from quorate.simulation.faults.surroundings import Partition, RemoteCut
+
+from .run import Day
+
+Act = Callable[[Day], str]
+ACTS: dict[str, Act] = {}
+HARMLESS: set[str] = set()  # no service is touched by these
+
+
+def act(run: Act) -> Act:
+    ACTS[run.__name__.replace("_", "-")] = run
+    return run
+
+
+def harmless(run: Act) -> Act:
+    HARMLESS.add(run.__name__.replace("_", "-"))
+    return act(run)
+
+
+def configuration_of(day: Day) -> Any:
+    """The configuration section as some node has it, or None while nobody has joined."""
+    node = day.pick(joined=True)
+    manager = day.cluster.nodes[node].manager if node is not None else None
+    return None if manager is None else manager.state.cib.configuration
+
+
+def _resources(day: Day, *tags: str) -> list[str]:
+    """Ids of the top resources (with tag "member": those within groups), fence devices left out."""
+    configuration = configuration_of(day)
+    if configuration is None:
+        return []
+    top = [
+        each
+        for each in configuration.find("resources")
+        if each.get("class") != "stonith" and each.get("id") not in day.cluster.remotes
+    ]
+    found = [each.get("id") for each in top if not tags or each.tag in tags]
+    if "member" in tags:
+        found += [
+            member.get("id") for each in top for group in each.iter("group") for member in group.iterfind("primitive")
+        ]
+    return found
+
+
+def _one(day: Day, *tags: str) -> str | None:
+    found = _resources(day, *tags)
+    return day.luck.choice(found) if found else None
+
+
+WRITES_NS = 60 * SECOND  # longer than it takes to stop anything
+LEAVES_S = 90  # a start that takes most of a minute is awaited by who leaves
+
+
+def _ask_to_stop(day: Day, name: str) -> None:
+    """Asks a node to leave. If no member hears that, those who come later have never seen it, and may fence it."""
+    if not any(day.has_joined(other) for other in day.cluster.nodes if other != name):
+        day.health.excuse(name)
+    day.cluster.nodes[name].ask_to_stop()
+
+
+def _upgrade(day: Day, name: str) -> None:
+    """The cluster software of a node is stopped, replaced and started again while services run."""
+    node = day.cluster.nodes[name]
+    _ask_to_stop(day, name)
+    day.wait(1_000, 6_000)
+    end = day.world.now + LEAVES_S * SECOND
+    while node.machine.is_on and not node.departed and day.world.now < end:
+        day.wait(500, 500)
+    if node.machine.is_on:
+        node.start_software()
+
+
+def _ends_maintenance(day: Day, names: Sequence[str], command: str) -> None:
+    """Ends a maintenance. The cluster may then fence the nodes that are not back."""
+    if away := [name for name in names if not day.has_joined(name)]:
+        day.health.excuse(*away)
+    day.crm(command)
+
+
+@harmless
+def upgrade_in_node_maintenance(day: Day) -> str:
+    name = day.pick(joined=True)
+    if name is None or day.crm(f"node maintenance {name}"):
+        return ""
+    day.rests(10 * SECOND)
+    _upgrade(day, name)
+    day.rests(20 * SECOND)
+    _ends_maintenance(day, [name], f"node ready {name}")
+    return f"the software of {name} is renewed in maintenance"
+
+
+@harmless
+def upgrade_in_maintenance_mode(day: Day) -> str:
+    if day.crm("-F configure property maintenance-mode=true"):
+        return ""
+    day.rests(10 * SECOND)
+    names = day.names if day.luck.random() < 0.5 else [day.luck.choice(day.names)]
+    for name in names:
+        _upgrade(day, name)
+    day.rests(30 * SECOND)
+    _ends_maintenance(day, day.names, "-F configure property maintenance-mode=false")
+    return f"the software of {' '.join(names)} is renewed in maintenance mode"
+
+
+@act
+def maintenance_ends_too_early(day: Day) -> str:
+    """Somebody ends the maintenance while the node's software is still stopped."""
+    name = day.pick(joined=True)
+    if name is None or day.crm(f"node maintenance {name}"):
+        return ""
+    day.rests(10 * SECOND)
+    node = day.cluster.nodes[name]
+    node.ask_to_stop()
+    day.wait(1_000, 8_000)
+    day.health.excuse(name)
+    day.crm(f"node ready {name}")
+    day.wait(0, 15_000)
+    if node.machine.is_on:
+        node.start_software()
+    return f"the maintenance of {name} ends before its software runs"
+
+
+@act
+def unmanaged_upgrade(day: Day) -> str:
+    resource, name = _one(day), day.pick(joined=True)
+    if resource is None or name is None or day.crm(f"resource unmanage {resource}"):
+        return ""
+    day.rests(10 * SECOND)
+    _upgrade(day, name)
+    day.wait(0, 5_000)
+    _ends_maintenance(day, day.names, f"resource manage {resource}")  # others may have left meanwhile
+    return f"the software of {name} is renewed while {resource} is unmanaged"
+
+
+@act
+def leave(day: Day) -> str:
+    """A node is stopped cleanly, with all that runs there, and comes back."""
+    name = day.pick(joined=True)
+    if name is None:
+        return ""
+    node = day.cluster.nodes[name]
+    _ask_to_stop(day, name)
+    day.world.after(day.luck.randint(5, 25) * SECOND, node.start_software)
+    return f"{name} is asked to leave"
+
+
+@act
+def stop_and_start(day: Day) -> str:
+    """A group, a member of it, a clone: stopped, and started a moment later."""
+    resource = _one(day, "primitive", "group", "clone", "member")
+    if resource is None:
+        return ""
+    day.crm(f"resource stop {resource}")
+    day.wait(0, 6_000)
+    day.crm(f"resource start {resource}")
+    return f"{resource} is stopped and started"
+
+
+@act
+def stop_while_looked_at(day: Day) -> str:
+    """A service is stopped again while its first monitor runs."""
+    resource = _one(day, "primitive")
+    if (
+        resource is None
+        or day.crm(f"resource stop {resource}")
+        or not day.rests()
+        or day.crm(f"resource start {resource}")
+    ):
+        return ""
+
+    def is_looked_at() -> bool:
+        machines = [node.machine for node in day.cluster.places.values() if resource in node.machine.services]
+        running = [each for machine in machines for each in machine.agents.values()]
+        return any((each.resource, each.operation) == (resource, "monitor") for each in running)
+
+    end = day.world.now + 20 * SECOND
+    while day.world.now < end and not is_looked_at():
+        day.world.run_until(day.world.now + MILLISECOND)
+    day.crm(f"resource stop {resource}")
+    if day.rests():
+        idle.check_known(day.cluster)
+    day.crm(f"resource start {resource}")
+    return f"{resource} is stopped again when its first monitor begins"
+
+
+@act
+def stop_whole(day: Day) -> str:
+    """Whatever is stopped by its name stands still, with all that belongs to it."""
+    resource = _one(day, "primitive", "group", "clone")
+    configuration = configuration_of(day)
+    if resource is None or configuration is None or not day.is_well():
+        return ""
+    members = {
+        each.get("id")
+        for each in configuration.xpath("resources//*[@id=$id]/descendant-or-self::primitive", id=resource)
+    }
+    if day.crm(f"resource stop {resource}") == 0 and day.rests():
+        _must_stand_still(day, resource, members)
+    day.crm(f"resource start {resource}")
+    return f"{resource} is stopped until nothing of it runs"
+
+
+@act
+def write_the_same(day: Day) -> str:
+    """An agent writes the same permanent attribute again and again, as that of RabbitMQ at each monitor, while its clone is stopped."""
+    clones = _resources(day, "clone")
+    name = day.pick(joined=True)
+    if not clones or name is None or not day.is_well():
+        return ""
+    node = day.cluster.nodes[name]
+    pair = f'<nvpair id="nodes-{node.id}-seen" name="seen" value="yes"/>'
+    xml = f'<nodes><node id="{node.id}"><instance_attributes id="nodes-{node.id}">{pair}</instance_attributes></node></nodes>'
+    until = day.world.now + WRITES_NS
+
+    def write() -> None:
+        if node.manager is not None and day.world.now < until:
+            serial, key = day.cluster.new_request("same")
+            change = protocol.CibChange(
+                serial=serial, request=key, kind="modify", section="nodes", xml=xml.encode(), allow_create=True
+            )
+            day.cluster.ask(name, change)
+            day.world.after(300 * MILLISECOND, write)
+
+    write()
+    if day.crm(f"resource stop {clones[0]}") == 0:
+        day.rests(WRITES_NS)
+        _must_stand_still(day, clones[0], set(_members(day, clones[0])))
+    day.crm(f"resource start {clones[0]}")
+    return f"{clones[0]} is stopped while {name} writes the same attribute again and again"
+
+
+def _members(day: Day, resource: str) -> list[str]:
+    configuration = configuration_of(day)
+    found = (
+        configuration.xpath("resources//*[@id=$id]//primitive/@id", id=resource) if configuration is not None else []
+    )
+    return [str(each) for each in found]
+
+
+def _must_stand_still(day: Day, resource: str, members: set[str]) -> None:
+    lives = [(each, node.name) for node in day.cluster.nodes.values() for each in sorted(node.machine.services)]
+    if running := [f"{each} on {name}" for each, name in lives if each.partition(":")[0] in members]:
+        day.must(f"{resource} was stopped", f"{', '.join(running)} still runs", "not-stopped")
+
+
+@act
+def stop_group(day: Day) -> str:
+    """The whole group, after one member was stopped and started by itself."""
+    groups = _resources(day, "group")
+    if not groups:
+        return ""
+    member = _one(day, "member")
+    day.crm(f"resource stop {member}")
+    day.wait(0, 3_000)
+    day.crm(f"resource start {member}")
+    day.crm(f"resource stop {groups[0]}")
+    dc = idle.dc_of(day.cluster) if day.rests() else None
+    if dc is not None and not left_alone(dc.state.cib.configuration):
+        _must_stand_still(day, groups[0], {"vip", "httpd"})
+    day.crm(f"resource start {groups[0]}")
+    return f"{groups[0]} is stopped as a whole"
+
+
+@act
+def standby(day: Day) -> str:
+    name = day.pick()
+    day.crm(f"node standby {name}")
+    day.wait(0, 8_000)
+    day.crm(f"node online {name}")
+    return f"{name} is emptied and taken back"
+
+
+@act
+def move(day: Day) -> str:
+    resource, name = _one(day, "primitive", "group"), day.pick()
+    if resource is None:
+        return ""
+    day.crm(f"resource move {resource} {name}")
+    day.wait(0, 8_000)
+    day.crm(f"resource clear {resource}")
+    return f"{resource} is moved to {name}"
+
+
+@harmless
+def refresh(day: Day) -> str:
+    resource = _one(day)
+    if "ms" in _resources(day):
+        day.calm.expected = ""  # what stands behind a promotion is restarted, as by Pacemaker
+    words = "refresh" if resource is None or day.luck.random() < 0.5 else f"refresh {resource}"
+    day.crm(f"resource {words}")
+    return words
+
+
+@harmless
+def cleanup(day: Day) -> str:
+    day.crm("resource cleanup")
+    return "cleanup"
+
+
+@act
+def set_parameter(day: Day) -> str:
+    """Some agents can reload, by the old way or the new one; others are restarted."""
+    configuration = configuration_of(day)
+    fitting = (
+        []
+        if configuration is None
+        else [
+            (member.get("id"), pair.get("name"))
+            for member in configuration.iterfind("resources//primitive[@class='ocf']")
+            for pair in member.iterfind("instance_attributes/nvpair")
+        ]
+    )
+    if not fitting:
+        return ""
+    resource, name = day.luck.choice(fitting)
+    value = f"10.0.0.{day.luck.randint(1, 99)}"
+    day.crm(f"resource param {resource} set {name} {value}")
+    return f"{resource} gets {name}={value}"
+
+
+@act
+def clone_the_running(day: Day) -> str:
+    """What runs already is cloned, as anonymous instances or as unique ones."""
+    resource = _one(day, "primitive")
+    if resource is None:
+        return ""
+    meta = day.luck.choice(("", " meta globally-unique=true", " meta clone-max=2"))
+    if day.crm(f"-F configure clone c-{resource} {resource}{meta}"):
+        return ""
+    return f"{resource} is cloned{meta}"
+
+
+@act
+def address_then_clone(day: Day) -> str:
+    """Two lines pasted from a manual: the second comes before the first has done anything."""
+    if "shared" in str(_resources(day)):
+        return ""
+    day.crm("-F configure primitive shared ocf:simulated:Address params ip=10.0.0.200 op monitor interval=10s")
+    day.crm("-F configure clone c-shared shared meta clone-max=2 clone-node-max=1 globally-unique=true")
+    return "a new address is cloned at once"
+
+
+@act
+def delete(day: Day) -> str:
+    """Stopped before, or in the midst of its life."""
+    resource = _one(day, "primitive")
+    if resource is None or len(_resources(day)) < 2:
+        return ""
+    if day.luck.random() < 0.5:
+        day.crm(f"resource stop {resource}")
+        day.wait(0, 3_000)
+    day.crm(f"-F configure delete {resource}")
+    return f"{resource} is deleted"
+
+
+@act
+def rename(day: Day) -> str:
+    resource = _one(day, "primitive")
+    if resource is None:
+        return ""
+    day.crm(f"-F configure rename {resource} {resource}x")
+    return f"{resource} is renamed"
+
+
+@harmless
+def add_broken(day: Day) -> str:
+    """A resource that fails at once, wherever it is started."""
+    if "bad" in _resources(day):
+        return ""
+    day.crm("-F configure primitive bad ocf:simulated:Broken")
+    return "a resource that cannot start is added"
+
+
+@act
+def endless(day: Day) -> str:
+    """A service that dies as soon as it runs, and may do so as often as it likes."""
+    if "flaky" in _resources(day):
+        return ""
+    day.crm("-F configure primitive flaky ocf:simulated:Flaky op monitor interval=1s")
+    day.wait(15_000, 25_000)
+    return "a service that dies at once is added"
+
+
+@act
+def stubborn(day: Day) -> str:
+    """A resource that cannot start, and is tried on one node for ever."""
+    if "bad" in _resources(day):
+        return ""
+    day.crm("-F configure property start-failure-is-fatal=false")
+    day.crm("-F configure primitive bad ocf:simulated:Broken")
+    day.wait(15_000, 25_000)
+    return "a resource that cannot start is tried for ever"
+
+
+@harmless
+def add_remote(day: Day) -> str:
+    """A connection to a machine that does not exist: it cannot be made, and nothing else changes."""
+    day.crm("-F configure primitive far ocf:pacemaker:remote params server=10.0.0.99 op start timeout=10s interval=0")
+    day.wait(15_000, 45_000)
+    day.crm("resource stop far")
+    day.wait(1_000, 5_000)
+    day.crm("-F configure delete far")
+    return "a remote node that does not exist is configured, and deleted"
+
+
+@harmless
+def misspell(day: Day) -> str:
+    option = day.luck.choice(
+        ("stonith-enabled=ture", "no-quorum-policy=Freeze", "stonith-enabled=Yes", "startup-fencing=flase")
+    )
+    day.crm(f"-F configure property {option}")
+    return option
+
+
+@harmless
+def restart_manager(day: Day) -> str:
+    name = day.pick()
+    if name is None:
+        return ""
+    KillManager(node=name).inject(day.cluster)
+    return f"the manager of {name} is killed, and started again"
+
+
+@harmless
+def restart_engine(day: Day) -> str:
+    name = day.pick()
+    if name is None:
+        return ""
+    KillEngine(node=name).inject(day.cluster)
+    return f"the engine of {name} is killed, and started again"
+
+
+def lose_power(day: Day, name: str, low_s: int, high_s: int) -> None:
+    day.health.excuse(name)
+    PowerCut(node=name, ns=day.luck.randint(low_s, high_s) * SECOND).inject(day.cluster)
+
+
+@act
+def power(day: Day) -> str:
+    name = day.pick()
+    if name is None:
+        return ""
+    lose_power(day, name, 3, 25)
+    return f"{name} loses power"
+
+
+def cut_off(day: Day, name: str) -> None:
+    """Cuts a node off from all others. Any node may be fenced for that."""
+    day.health.excuse(*day.cluster.places)
+    (RemoteCut(node=name) if name in day.cluster.remotes else Partition.around(day.cluster, [name])).inject(day.cluster)
+
+
+def heal(day: Day) -> None:
+    for far in day.cluster.remotes.values():
+        far.is_plugged = True
+    day.cluster.network.heal()
+    day.cluster.wires_changed()
+
+
+@act
+def cut(day: Day) -> str:
+    """One node is cut off for a moment."""
+    name = day.pick()
+    if name is None:
+        return ""
+    cut_off(day, name)
+    seconds = day.luck.choice((1, 3, 8, 20))
+    day.world.after(seconds * SECOND, lambda: heal(day))
+    return f"{name} is cut off for {seconds} s"
+
+
+@act
+def service_dies(day: Day) -> str:
+    fault = ServiceDies.draw(day.cluster, day.luck)
+    if fault is None:
+        return ""
+    fault.inject(day.cluster)
+    return fault.text()
+
+
+def returns(day: Day, resource: str, seconds: int, what: str) -> None:
+    """Checks that a resource runs again within some seconds. Nothing else is done meanwhile."""
+    end = day.world.now + seconds * SECOND
+    while not any(
+        life.is_whole for node in day.cluster.places.values() if (life := node.machine.services.get(resource))
+    ):
+        if day.world.now >= end:
+            day.must(f"{resource} {what}", f"it is not back after {seconds} s", "late-return")
+        day.world.run_until(day.world.now + 500 * MILLISECOND)
+
+
+def _is_served(day: Day, resource: str) -> bool:
+    """Whether one node runs a resource that is still configured under this name."""
+    return len(day.cluster.owners(resource)) == 1 and resource in _resources(day) + _resources(day, "member")
+
+
+BACK_S = 22  # the longest interval of a monitor, and time for a stop and a start
+EXPIRY_S = 20  # as `strict` has it; the failure is noticed up to 5 s later
+
+
+@act
+def recovery(day: Day) -> str:
+    """A service dies while all is well, or while something slow that has nothing to do with it starts."""
+    alone = [each for each in ("one", "vip", "httpd", "vm") if _is_served(day, each)]
+    if not alone or not day.is_well():
+        return ""
+    resource = day.luck.choice(alone)
+    busy = ""
+    if day.cluster.owners("big"):
+        day.crm("resource stop big")
+        day.rests()
+        day.crm("resource start big")
+        day.wait(300, 3_000)
+        busy = " while something slow starts"
+    if not day.cluster.owners(resource):
+        return ""
+    ServiceDies(node=day.cluster.owners(resource)[0], resource=resource).inject(day.cluster)
+    returns(day, resource, BACK_S, f"died{busy}")
+    return f"{resource} died{busy}, and is back"
+
+
+@act
+def fails_everywhere(day: Day) -> str:
+    """A service that leaves each node after one failure has none left, until the failures are old enough."""
+    if not _is_served(day, "mail") or not day.is_well():
+        return ""
+    began = day.world.now
+    for _ in day.names:
+        owners = day.cluster.owners("mail")
+        if not owners:
+            break
+        ServiceDies(node=owners[0], resource="mail").inject(day.cluster)
+        day.wait(7_000, 7_000)
+    past = (day.world.now - began) // SECOND
+    returns(day, "mail", max(1, EXPIRY_S + 9 - past), "failed on every node, and its first failure is over")
+    return "mail failed on every node, and is back"
+
+
+@act
+def blocked_until_cleanup(day: Day) -> str:
+    if len(day.cluster.owners("bank")) != 1 or not day.is_well() or not day.cluster.owners("bank"):
+        return ""
+    ServiceDies(node=day.cluster.owners("bank")[0], resource="bank").inject(day.cluster)
+    day.wait(8_000, 12_000)
+    if not day.cluster.owners("bank"):
+        day.crm("resource cleanup bank")
+        returns(day, "bank", BACK_S, "was blocked, and cleaned up")
+    return "bank failed, and was cleaned up"
+
+
+@act
+def turmoil_while_promoting(day: Day) -> str:
+    """The promoted one is lost. While the next one is being promoted, or a moment later, somebody joins, or the DC dies."""
+    nodes = day.cluster.nodes
+    promoted = [
+        (name, each) for name, node in nodes.items() for each, life in node.machine.services.items() if life.is_promoted
+    ]
+    if not promoted:
+        return ""
+    name, resource = promoted[0]
+    lose_power(day, name, 2, 9)
+    end = day.world.now + 20 * SECOND
+
+    def promotes() -> bool:
+        return any(
+            running.operation == "promote"
+            for node in day.cluster.nodes.values()
+            for running in node.machine.agents.values()
+        )
+
+    while day.world.now < end and not promotes():
+        day.world.run_until(day.world.now + 50 * MILLISECOND)
+    if day.luck.random() < 0.5:
+        while day.world.now < end and promotes():
+            day.world.run_until(day.world.now + MILLISECOND)
+    dc = idle.dc_of(day.cluster)
+    if dc is None or day.luck.random() < 0.3:
+        return f"{name}, where {resource} was promoted, loses power"
+    node = day.cluster.nodes[dc.configuration.node]
+    if len(day.names) > 2 and day.luck.random() < 0.3:
+        lose_power(day, node.name, 3, 10)
+        return f"{name}, where {resource} was promoted, loses power, and then the DC {node.name}"
+    KillManager(node=node.name).inject(day.cluster)
+    return f"{name}, where {resource} was promoted, loses power, and the manager of the DC {node.name} is killed"
+
+
+def put_right(day: Day) -> None:
+    """Everything heals; what is off is switched on; what was meant for a time is taken back; failures are cleaned up."""
+    cluster = day.cluster
+    heal(day)
+    cluster.agents.failing.clear()
+    cluster.agents.hanging.clear()
+    cluster.devices.clear()
+    for node in cluster.nodes.values():
+        if not node.machine.is_on:
+            node.boot()
+        elif node.departed or node.gave_up:
+            node.start_software()
+    day.rests(25 * SECOND)
+    configuration = configuration_of(day)
+    if configuration is None:
+        return
+    for member in configuration.xpath("resources//primitive[@class='ocf']"):
+        if is_hopeless(member.get("type")) and member.get("id") not in cluster.remotes:
+            day.crm(f"-F configure delete {member.get('id')}")
+    for node in configuration.iterfind("nodes/node"):
+        pairs = {pair.get("name"): pair.get("value") for pair in node.iterfind("instance_attributes/nvpair")}
+        if pairs.get("standby") in ("on", "true"):
+            day.crm(f"node online {node.get('uname')}")
+        if pairs.get("maintenance") in ("on", "true"):
+            day.crm(f"node ready {node.get('uname')}")
+    options = {pair.get("name"): pair.get("value") for pair in configuration.iterfind("crm_config//nvpair")}
+    if options.get("maintenance-mode") == "true":
+        day.crm("-F configure property maintenance-mode=false")
+    for element in configuration.find("resources").iter("primitive", "group", "clone"):
+        meta = meta_of(element)
+        if meta.get("target-role", "").lower() == "stopped":
+            day.crm(f"resource start {element.get('id')}")
+        if meta.get("is-managed", "").lower() == "false":
+            day.crm(f"resource manage {element.get('id')}")
+    for rule in configuration.iterfind("constraints/rsc_location"):
+        if (rule.get("id") or "").startswith("cli-"):
+            day.crm(f"resource clear {rule.get('rsc')}")
+    day.crm("resource cleanup")

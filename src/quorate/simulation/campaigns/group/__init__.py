@@ -1,0 +1,1 @@
+"""The campaign for membership and ordered messaging: simulated engines without managers."""

@@ -1,0 +1,467 @@
+"""Engines of a cluster in virtual time, and a stub manager on each that talks all the time.
+
+`EngineNode` drives one HeartbeatEngine the way the host's driver does (header, gatekeeper, codec; only the seal is
+left out, and an address is the name of a network with a node's number), and hands its events to whoever listens: the
+stub here, whole managers elsewhere. `GroupCluster` is N of them on one network.
+`group_run` plays a seed with them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+import msgspec
+
+from quorate.core.membership.configuration import (
+    LARGE_BYTES,
+    EngineConfiguration,
+    LinkConfiguration,
+    LinkKind,
+    NodeConfiguration,
+)
+from quorate.core.messaging.engine import HeartbeatEngine
+from quorate.core.messaging.interface import (
+    CancelTimer,
+    Effect,
+    EngineReport,
+    Event,
+    LinkTrouble,
+    ManagerGone,
+    ManagerRequest,
+    PacketReceived,
+    SendPacket,
+    SetTimer,
+    Started,
+    StopRequested,
+    StoreCounter,
+    TimerFired,
+    ToManager,
+)
+from quorate.core.messaging.replay import Gatekeeper
+from quorate.model.engine import group, wire
+from quorate.model.ids import MILLISECOND, SECOND, NodeId
+from quorate.model.settings import ConfiguredNode, Quorum
+from quorate.model.settings.agreed import Agreed
+from quorate.simulation.network import Network
+from quorate.simulation.world import Computer, Violation, World
+
+from .checkers import GroupChecker
+
+SEAL = bytes(wire.SEAL_BYTES)
+SOCKET_DELAY_NS = 30_000  # manager to engine
+CLUSTER = "simulated"
+TODAY = (wire.VERSION_OLDEST, wire.VERSION_NEWEST)
+RELEASES = (
+    ((1, 1), (1, 2)),
+    ((1, 2), (2, 3)),
+    ((1, 2), (2, 2)),
+    ((2, 3), (1, 4)),
+)  # of one cluster: all share a version
+
+Versions = tuple[int, int]  # oldest and newest of the protocol that an engine speaks
+EngineFactory = Callable[[EngineConfiguration], HeartbeatEngine]
+Listener = Callable[[group.EngineEvent], None]
+
+
+def engine_configuration(
+    node: int, nodes: int, links: tuple[str, ...], token_ms: int, speaks: Versions = TODAY, **shared: int
+) -> EngineConfiguration:
+    """Nodes 1..`nodes`; a link whose name begins with "serial" is a slow line, with "multicast" one where a datagram
+    reaches all. `shared`: more of the agreed settings."""
+    ids = range(1, nodes + 1)
+    members = tuple(ConfiguredNode(name=f"node{n}", id=n) for n in ids)
+    agreed = Agreed(cluster=CLUSTER, nodes=members, links=(), engine="heartbeat", token_ms=token_ms, quorum=Quorum())
+    return EngineConfiguration(
+        agreed=msgspec.structs.replace(agreed, **shared),
+        node=NodeId(node),
+        nodes=tuple(NodeConfiguration(id=NodeId(each.id), name=each.name) for each in members),
+        links=tuple(
+            LinkConfiguration(
+                name=name,
+                number=number,
+                kind=_kind(name),
+                peers=tuple((NodeId(n), f"{name}:{n}") for n in ids if n != node),
+                mtu_bytes=256 if name.startswith("serial") else 1400,
+                bytes_per_second=11_500 if name.startswith("serial") else 0,
+            )
+            for number, name in enumerate(links)
+        ),
+        speaks=speaks,
+        fragment_large_bytes=0 if any(name.startswith("serial") for name in links) else LARGE_BYTES,
+    )
+
+
+_WRITTEN = tuple(bytes(byte ^ version for byte in range(256)) for version in range(16))
+
+
+def _written(body: bytes, version: int) -> bytes:
+    """What a version makes of the bytes, and back again: who does not speak it could read nothing."""
+    return body if version == wire.VERSION_OLDEST else body.translate(_WRITTEN[version])
+
+
+def _is_of_mtu_search(packet: wire.Packet) -> bool:
+    return isinstance(packet, wire.Challenge | wire.ChallengeAnswer) and packet.nonce < 0
+
+
+def _kind(link: str) -> LinkKind:
+    return next((kind for kind in LinkKind if link.startswith(kind.value)), LinkKind.UDP)
+
+
+class EngineNode:
+    """One computer with its engine. `listener` gets what the engine tells its manager."""
+
+    def __init__(
+        self,
+        world: World,
+        network: Network,
+        configuration: EngineConfiguration,
+        make_engine: EngineFactory = HeartbeatEngine,
+    ) -> None:
+        self.world = world
+        self.network = network
+        self.configuration = configuration
+        self.id = int(configuration.node)
+        self.computer = Computer(world, f"n{self.id}")
+        self.listener: Listener = lambda event: None
+        self.engine: HeartbeatEngine | None = None
+        self.reports: dict[str, int] = {}
+        self._make_engine = make_engine
+        self._births = world.births
+        self._random = world.stream(f"engine{self.id}")
+        self._probe_random = world.stream(f"probes{self.id}")
+        self._stored_counter = 0
+        self.incarnation = 0
+        self._sequences: dict[int, int] = {}  # by the link's number
+        self._follow(configuration, {})
+        self._gatekeeper = Gatekeeper(())
+        self._lives: dict[int, int] = {}  # of each peer, the latest life that the engine here has heard
+        network.attach(self.id, self._on_datagram)
+
+    def _follow(self, configuration: EngineConfiguration, former: dict[tuple[int, int], tuple[str, ...]]) -> None:
+        """Notes by which networks each peer is reached on each link, `former` ones included, as the host's driver opens its sockets."""
+        self._follows = configuration
+        self._links = {link.name: link for link in configuration.links}
+        self._names = {link.number: link.name for link in configuration.links}
+        self._ways = dict(former)
+        for link in configuration.links:
+            for peer, address in link.peers:
+                way = address.partition(":")[0]
+                known = self._ways.get((link.number, int(peer)), ())
+                if way not in known:
+                    self._ways[link.number, int(peer)] = (*known, way)
+
+    @property
+    def is_up(self) -> bool:
+        return self.computer.is_on
+
+    def install(self, speaks: Versions) -> None:
+        """Another release, which is used from the next start."""
+        self.configuration = msgspec.structs.replace(self.configuration, speaks=speaks)
+
+    def start(self) -> None:
+        self.computer.switch_on()
+        self.incarnation = self._random.getrandbits(128)
+        self._sequences = {}
+        self._follow(self.configuration, {})
+        self._gatekeeper = Gatekeeper(tuple(n.id for n in self.configuration.nodes if int(n.id) != self.id))
+        self.engine = self._make_engine(self.configuration)
+        self._lives = {}
+        self._births[self.incarnation] = self.computer.life
+        self.handle(Started(incarnation=self.incarnation, counter_floor=self._stored_counter))
+
+    def crash(self) -> None:
+        self.computer.crash()
+        self.engine = None
+        self.world.note(self.computer.name, "CRASH")
+
+    def stop(self) -> None:
+        """Orderly: says good-bye first."""
+        self.handle(StopRequested(cause="asked to"))
+        self.computer.crash()
+        self.engine = None
+        self.world.note(self.computer.name, "STOP")
+
+    def request(self, request: group.EngineRequest) -> None:
+        """Takes a request from the manager's socket."""
+        life = self.computer.life
+
+        def arrive() -> None:
+            if self.computer.life == life:
+                self.computer.receive(lambda: self.handle(ManagerRequest(request=request)))
+
+        self.world.after(SOCKET_DELAY_NS, arrive)
+
+    def manager_gone(self, cause: str) -> None:
+        self.computer.receive(lambda: self.handle(ManagerGone(cause=cause)))
+
+    def handle(self, event: Event) -> None:
+        if self.engine is None:
+            return
+        effects = self.engine.handle(event, self.world.now)
+        if self.engine.configuration is not self._follows:
+            self._gatekeeper.follow(tuple(n.id for n in self.engine.configuration.nodes if int(n.id) != self.id))
+            self._follow(self.engine.configuration, {} if self.engine.is_settled else self._ways)
+        for effect in effects:
+            self._carry_out(effect)
+
+    def _carry_out(self, effect: Effect) -> None:
+        match effect:
+            case SendPacket():
+                self._send(effect.link, effect.peers, effect.packet, effect.version, effect.datagram_bytes)
+            case SetTimer(name=name, at=at):
+                self.computer.set_timer(name, at, lambda: self.handle(TimerFired(name=name)))
+            case CancelTimer(name=name):
+                self.computer.cancel_timer(name)
+            case ToManager(event=event):
+                self.listener(group.decode_event(group.encode(event)))
+            case StoreCounter(value=value):
+                self._stored_counter = value
+            case EngineReport(code=code, fields=fields):
+                self.reports[code] = self.reports.get(code, 0) + 1
+                self.world.note(self.computer.name, code + " " + " ".join(f"{k}={v}" for k, v in fields))
+
+    def _send(
+        self, link: str, peers: tuple[NodeId, ...], packet: wire.Packet, version: int, datagram_bytes: int = 0
+    ) -> None:
+        oldest, newest = self.configuration.speaks
+        if not oldest <= version <= newest:
+            raise Violation(f"node {self.id} speaks {oldest} to {newest} and writes version {version}")
+        if link not in self._links:
+            return  # closed meanwhile
+        by = self._links[link]
+        reached: dict[str, list[int]] = {}
+        for peer in by.widened(peers, packet):
+            for way in self._ways.get((by.number, int(peer)), ()):
+                reached.setdefault(way, []).append(int(peer))
+        body = _written(wire.encode(packet), version) + SEAL
+        for way, there in reached.items():
+            datagram = self._header(by.number, version).pack() + body
+            if len(datagram) > wire.PACKET_BYTES_MAX:
+                raise Violation(f"a packet of {len(datagram)} bytes: {type(packet).__name__}")
+            frames = 1 if by.is_slow else -(-len(datagram) // by.mtu_bytes)
+            if (
+                frames > 1
+                and version < wire.LARGE_BLOCKS_SINCE
+                and isinstance(packet, wire.Submitted | wire.Ordered | wire.Filled)
+            ):
+                raise Violation(
+                    f"blocks of {len(datagram)} bytes in a packet of version {version}, which cannot go in parts"
+                )
+            frame_bytes = datagram_bytes or by.mtu_bytes
+            frames = -(-len(datagram) // datagram_bytes) if datagram_bytes else frames
+            for node in there:
+                if _is_of_mtu_search(packet):
+                    self.network.send_aside(way, self.id, node, datagram)
+                else:
+                    self.network.send(way, self.id, node, datagram, frames, frame_bytes)
+
+    def _header(self, number: int, version: int) -> wire.Header:
+        self._sequences[number] = self._sequences.get(number, 0) + 1
+        return wire.Header(
+            cluster=wire.cluster_tag(CLUSTER),
+            source=self.id,
+            link=number,
+            key_epoch=0,
+            incarnation=self.incarnation,
+            sequence=self._sequences[number],
+            version=version,
+            oldest=self.configuration.speaks[0],
+        )
+
+    def _on_datagram(self, link: str, source: int, datagram: bytes) -> None:
+        self.computer.receive(lambda: self._arrived(link, datagram), may_be_lost=True)
+
+    def _arrived(self, way: str, datagram: bytes) -> None:
+        header = wire.unpack_header(datagram)
+        source = NodeId(header.source)
+        if way not in self._ways.get((header.link, header.source), ()) or header.link not in self._names:
+            is_known = self.engine is not None and source in self.engine.detector.peers
+            peer = source if is_known else None
+            self.handle(LinkTrouble(code="garbage" if is_known else "unknown-node", peer=peer, link=way))
+            return
+        link = self._names[header.link]
+        if self._gatekeeper.is_replay(source, header.link, header.incarnation, header.sequence):
+            self.handle(LinkTrouble(code="replay", peer=source, link=link))
+            return
+        oldest, newest = self.configuration.speaks
+        if not oldest <= header.version <= newest:
+            told = (("oldest", str(header.oldest)), ("version", str(header.version)))
+            self.handle(LinkTrouble(code="version", peer=source, link=link, fields=told))
+            return
+        packet = wire.decode(_written(datagram[wire.HEADER_BYTES : -wire.SEAL_BYTES], header.version))
+        outcome = self._gatekeeper.opened(
+            source,
+            header.link,
+            header.incarnation,
+            header.sequence,
+            packet,
+            self.world.now,
+            (self._probe_random if _is_of_mtu_search(packet) else self._random).getrandbits(63),
+        )
+        for answer in outcome.answers:
+            self._send(link, (source,), answer, header.version)
+        if outcome.code is not None:
+            self.handle(LinkTrouble(code=outcome.code, peer=source, link=link))
+        if outcome.deliver:
+            self._check_life(header)
+            self.handle(
+                PacketReceived(
+                    link=link, peer=source, incarnation=header.incarnation, packet=packet, size=len(datagram)
+                )
+            )
+
+    def _check_life(self, header: wire.Header) -> None:
+        """Ground truth: once the engine has heard one life of a peer, nothing of an earlier one may reach it."""
+        life = self._births[header.incarnation]
+        if life < self._lives.get(header.source, 0):
+            raise Violation(
+                f"at {self.world.now / SECOND:.3f} s, node {self.id}: a packet of life {life} of node {header.source} "
+                f"comes after life {self._lives[header.source]}"
+            )
+        self._lives[header.source] = life
+
+
+class StubManager:
+    """Joins, submits numbered messages, and lets the checker see all it sends and gets."""
+
+    def __init__(self, node: EngineNode, checker: GroupChecker) -> None:
+        self._node = node
+        self._checker = checker
+        self._random = node.world.stream(f"manager{node.id}")
+        self._run = 0
+        self._token = 0
+        self.is_joined = False
+        node.listener = self._on_event
+
+    @property
+    def run(self) -> int:
+        return self._run
+
+    def join(self) -> None:
+        if self.is_joined or not self._node.is_up:
+            return
+        self._run += 1
+        self.is_joined = True
+        self._checker.joined(self._node.id, self._run)
+        self._node.request(group.Join(incarnation=self._random.getrandbits(64) | 1))
+
+    def leave(self) -> None:
+        if self.is_joined:
+            self._checker.left(self._node.id)
+            self._node.request(group.Leave())
+            self.is_joined = False
+
+    def kill(self) -> None:
+        """The process ends; its engine sees the socket close."""
+        if self.is_joined:
+            self.vanish()
+            self._node.manager_gone("killed")
+
+    def vanish(self) -> None:
+        """The process ends together with its computer."""
+        if self.is_joined:
+            self._checker.killed(self._node.id)
+            self.is_joined = False
+
+    def submit(self, size: int, bulk: bool = False) -> None:
+        if not self.is_joined:
+            return
+        self._token += 1
+        name = b"%d.%d.%d " % (self._node.id, self._run, self._token)
+        payload = name + bytes(max(0, size - len(name)))
+        self._checker.submitted(self._node.id, self._token, payload)
+        self._node.request(group.Submit(token=self._token, payload=payload, bulk=bulk))
+
+    def _on_event(self, event: group.EngineEvent) -> None:
+        self._checker.observed(self._node.id, event)
+
+
+class GroupCluster:
+    """N engines with stub managers on one network, under one checker."""
+
+    def __init__(
+        self,
+        seed: int | str,
+        nodes: int,
+        *,
+        token_ms: int = 1000,
+        links: tuple[str, ...] = ("lan",),
+        make_engine: EngineFactory = HeartbeatEngine,
+        **shared: int,
+    ) -> None:
+        self.world = World(seed)
+        self.network = Network(self.world, links)
+        for link in links:
+            if link.startswith("serial"):
+                self.network.conditions[link].bytes_per_second = 11_500
+        self.token_ns = token_ms * MILLISECOND
+        self.checker = GroupChecker(self.world, self.network, self.token_ns)
+        configurations = [engine_configuration(n, nodes, links, token_ms, TODAY, **shared) for n in range(1, nodes + 1)]
+        self.nodes = {
+            int(each.node): EngineNode(self.world, self.network, each, make_engine) for each in configurations
+        }
+        self.managers = {n: StubManager(node, self.checker) for n, node in self.nodes.items()}
+
+    _diverged_at = -1
+
+    def start(self, *nodes: int) -> None:
+        for node in nodes or tuple(self.nodes):
+            self.nodes[node].start()
+            self.checker.started(node)
+            self.managers[node].join()
+
+    def crash(self, node: int) -> None:
+        self.managers[node].vanish()
+        self.checker.crashed(node)
+        self.nodes[node].crash()
+
+    def stop(self, node: int) -> None:
+        self.managers[node].kill()
+        self.checker.crashed(node)
+        self.nodes[node].stop()
+
+    def pause(self, node: int) -> None:
+        self.nodes[node].computer.pause()
+        self.checker.paused(node)
+
+    def resume(self, node: int) -> None:
+        self.checker.resumed(node)
+        self.nodes[node].computer.resume()
+
+    def run(self, seconds: float) -> None:
+        self.world.run_until(self.world.now + int(seconds * SECOND))
+
+    def run_while(self, condition: Callable[[], bool], seconds: float) -> bool:
+        """Runs as long as the condition holds; False if it still does when the time is over."""
+        until = self.world.now + int(seconds * SECOND)
+        while condition():
+            if not self.world.step(until):
+                self.world.now = max(self.world.now, until)
+                return not condition()
+        return True
+
+    def protocols(self) -> dict[int, int | None]:
+        """The version of the protocol at which each running node's view runs."""
+        return {n: node.engine.protocol for n, node in self.nodes.items() if node.engine is not None}
+
+    def newest_shared(self) -> int:
+        return min(node.configuration.speaks[1] for node in self.nodes.values() if node.is_up)
+
+    def is_converged(self) -> bool:
+        """All running nodes are in one view with all their managers, and hear each other, and nothing is unanswered."""
+        if self.checker.changes == self._diverged_at:
+            return False  # it was not so, and nothing has happened since
+        self._diverged_at = -1 if (is_so := self._is_converged()) else self.checker.changes
+        return is_so and self._all_hear()
+
+    def _all_hear(self) -> bool:
+        """Who has just lost somebody is about to leave the view."""
+        engines = {n: node.engine for n, node in self.nodes.items() if node.is_up and isinstance(node, EngineNode)}
+        return all(
+            engine is None or set(engine.detector.heard_peers) >= set(engines) - {n} for n, engine in engines.items()
+        )
+
+    def _is_converged(self) -> bool:
+        up = tuple(n for n, node in self.nodes.items() if node.is_up)
+        joined = tuple(n for n in up if self.managers[n].is_joined)
+        return self.checker.is_converged(up, joined)

@@ -1,0 +1,130 @@
+"""One seed's run of paths with a small MTU: they drop large datagrams silently, while the managers send large messages.
+
+A seed draws the paths (one direction or both, one link or all), their MTU, and whether the fault is there from the start or appears in the
+middle of a message. Checked: no node leaves the view, every message is delivered, exactly the broken paths are reported, and all paths get
+full packets again after they have healed.
+"""
+
+from __future__ import annotations
+
+import itertools
+import random
+from collections.abc import Callable
+
+from quorate.core.membership.path_mtu import DATAGRAM_BYTES_MIN
+from quorate.model.engine import group
+from quorate.model.ids import MILLISECOND
+from quorate.simulation.world import Violation
+
+from .cluster import GroupCluster
+from .run import GroupRun
+
+MTUS = (DATAGRAM_BYTES_MIN, 400, 548, 1000, 1232, 1272, 1392)  # as the payload of a datagram
+REPORT_SECONDS = 12  # two large heartbeats are missed, and the search ends
+HEAL_SECONDS = 7
+
+Path = tuple[str, int, int]  # link, sender, receiver
+
+
+class _Observer:
+    """Follows which paths the engines report, and fails when a view loses a node."""
+
+    def __init__(self, cluster: GroupCluster) -> None:
+        self.reported: set[Path] = set()
+        self.is_formed = False
+        self._size = len(cluster.nodes)
+        for number, node in cluster.nodes.items():
+            node.listener = self._listener(number, node.listener)
+
+    def _listener(
+        self, number: int, manager: Callable[[group.EngineEvent], None]
+    ) -> Callable[[group.EngineEvent], None]:
+        def listen(event: group.EngineEvent) -> None:
+            if isinstance(event, group.ViewChanged) and self.is_formed and len(event.view.nodes) < self._size:
+                raise Violation(f"a small MTU has cost a node: node {number} is in a view of {event.view.nodes}")
+            if isinstance(event, group.Diagnosis) and event.link is not None and event.peer is not None:
+                if event.code == "small-mtu":
+                    self.reported.add((event.link, number, event.peer))
+                elif event.code == group.MTU_RESTORED and event.fields["ended"] == "small-mtu":
+                    self.reported.discard((event.link, number, event.peer))
+            manager(event)
+
+        return listen
+
+
+def run_mtu(seed: int) -> GroupRun:
+    """Run one seed. The result has a violation if a check has failed."""
+    rng = random.Random(f"{seed}/mtu")
+    links = rng.choice((("lan",), ("lan", "ring"), ("multicast", "ring")))
+    cluster = GroupCluster(f"mtu/{seed}", rng.choice((2, 3, 4)), links=links)
+    result = GroupRun(seed=seed, nodes=len(cluster.nodes))
+    try:
+        _run(cluster, rng)
+    except (Violation, AssertionError) as error:
+        result.violation = f"{type(error).__name__}: {error}"
+        result.trace = tuple(cluster.world.trace)
+    result.deliveries = cluster.checker.deliveries
+    return result
+
+
+def _draw_paths(cluster: GroupCluster, rng: random.Random) -> set[Path]:
+    node = rng.choice(tuple(cluster.nodes))
+    links = rng.choice((cluster.network.links, cluster.network.links, cluster.network.links[:1]))
+    inward = {(link, other, node) for link, other in itertools.product(links, cluster.nodes) if other != node}
+    outward = {(link, node, other) for link, other, _ in inward}
+    return rng.choice((inward, outward, inward | outward))
+
+
+def _run(cluster: GroupCluster, rng: random.Random) -> None:
+    observer, paths, mtu = _Observer(cluster), _draw_paths(cluster, rng), rng.choice(MTUS)
+
+    def shrink_paths() -> None:
+        for link, sender, receiver in sorted(paths):
+            cluster.network.lose_large(sender, receiver, mtu, link)
+
+    def send_large_messages() -> None:
+        for manager in cluster.managers.values():
+            manager.submit(rng.choice((3_000, 200_000)))
+        _converge(cluster, "large messages are not delivered")
+
+    is_from_start = rng.random() < 0.4
+    if is_from_start:
+        shrink_paths()
+    cluster.start()
+    _converge(cluster, "the cluster does not form")
+    observer.is_formed = True
+    if not is_from_start:
+        cluster.world.after(rng.randrange(2 * MILLISECOND), shrink_paths)
+    send_large_messages()
+    cluster.run(REPORT_SECONDS)
+    if observer.reported != paths:
+        raise Violation(f"the paths {sorted(paths)} have a small MTU, but {sorted(observer.reported)} are reported")
+    lost = cluster.network.counters["lost"]
+    send_large_messages()
+    is_unicast = (
+        "multicast" not in cluster.network.links
+    )  # a multicast for the other nodes also travels to the one behind the small MTU
+    if is_unicast and cluster.network.counters["lost"] - lost > 20 * len(paths) + 20:  # probes and large heartbeats
+        raise Violation("packets that are too large are still sent on the reported paths")
+    cluster.network.heal()
+    cluster.run(HEAL_SECONDS)
+    if limited := observer.reported | _limited_paths(cluster):
+        raise Violation(f"the paths {sorted(limited)} have healed, and still get small packets")
+    send_large_messages()
+    cluster.run(1)
+    cluster.checker.at_rest()
+
+
+def _limited_paths(cluster: GroupCluster) -> set[Path]:
+    return {
+        (link, number, peer)
+        for number, node in cluster.nodes.items()
+        if node.engine is not None
+        for peer, link in itertools.product(node.engine.detector.peers, cluster.network.links)
+        if node.engine.detector.datagram_bytes(peer, link)
+    }
+
+
+def _converge(cluster: GroupCluster, failure: str) -> None:
+    if not cluster.run_while(lambda: not cluster.is_converged(), 5):
+        raise Violation(f"{failure}: {cluster.checker.divergence()}")

@@ -1,0 +1,534 @@
+"""Planted bugs of the group layer: each a patch of one function, to show that the checkers bite.
+
+The core has no hooks for this. A mutant replaces a function of a core class for the length of a `with` block; the
+registry `MUTANTS` is what `quorate simulate --mutants` lists and what the test plants one by one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from typing import Any
+
+import msgspec
+
+from quorate.core.membership import conclusion, neighbourhood
+from quorate.core.membership.links import FailureDetector
+from quorate.core.membership.steadiness import Steadiness
+from quorate.core.messaging.changeover import Changeover
+from quorate.core.messaging.conversation import Conversation
+from quorate.core.messaging.mtu_probes import MtuProbes
+from quorate.core.messaging.order import OrderLog, Sequencer, SubmissionQueue
+from quorate.core.messaging.replay import Gatekeeper
+from quorate.core.messaging.rounds import ViewChanges
+from quorate.model.engine import wire
+
+from .changes import run_changes
+from .mtu import run_mtu
+from .run import GroupRun, run_group
+from .token import run_token
+
+FLAPS_FREE = 2
+
+
+class GroupMutant(msgspec.Struct, frozen=True):
+    """`name` is the option's value; `bug` says in a sentence what is wrong with the planted code. `is_of_settings`: it shows when
+    settings change; `is_of_token`: when the token adapts; `is_of_mtu`: when a path has a small MTU."""
+
+    name: str
+    bug: str
+    owner: Any
+    attribute: str
+    replacement: Any
+    also: tuple[tuple[Any, str, Any], ...] = ()
+    kinds: tuple[str, ...] = ()
+    is_of_settings: bool = False
+    is_of_token: bool = False
+    is_of_mtu: bool = False
+
+    def shown_by(self, seed: int, nodes: int) -> GroupRun:
+        """One seed's run of the kind that may show it; the bug must be planted."""
+        if self.is_of_settings:
+            return GroupRun(seed, nodes, run_changes(seed).violation)
+        if self.is_of_mtu:
+            return run_mtu(seed)
+        if self.is_of_token:
+            return GroupRun(seed, nodes, run_token(seed).violation)
+        return run_group(seed, nodes, kinds=self.kinds)
+
+    @contextmanager
+    def planted(self) -> Iterator[None]:
+        patches = ((self.owner, self.attribute, self.replacement), *self.also)
+        originals = [owner.__dict__[attribute] for owner, attribute, _ in patches]
+        for owner, attribute, replacement in patches:
+            setattr(owner, attribute, replacement)
+        try:
+            yield
+        finally:
+            for (owner, attribute, _), original in zip(patches, originals, strict=True):
+                setattr(owner, attribute, original)
+
+
+def _no_freeze(self: Conversation) -> None:
+    self.frozen = self.view is None
+    self.pending = None
+
+
+def _no_fill(original: Callable[..., bool]) -> Callable[..., bool]:
+    def prepare(self: Conversation, install: wire.Install, now: int) -> bool:
+        sections = tuple(
+            wire.Section(
+                s.view, min(s.cut, self.log.received) if s.view == self.key else s.cut, s.sources, s.transitional
+            )
+            for s in install.sections
+        )
+        return original(self, wire.Install(install.round, install.members, sections, install.marks), now)
+
+    return prepare
+
+
+def _free_on_own_ack(self: OrderLog, stable: int) -> None:
+    for number in range(self.stable + 1, self.delivered + 1):
+        del self.blocks[number]
+    self.stable = max(self.stable, self.delivered)
+
+
+def _accept_lower_round(self: ViewChanges, peer: Any, packet: wire.Propose, now: int) -> None:
+    if packet.round == self._conversation.key or self._unheard(packet.members):
+        return
+    if packet.round != self.promised:
+        self.promised = packet.round
+        self._candidacy = None
+        self._announcement = None
+        self._conversation.freeze()
+    self._outbox.control((peer,), self._conversation.standing(packet.round))
+
+
+def _install_any_round(self: ViewChanges, peer: Any, packet: wire.Install, now: int) -> None:
+    if packet.round == self._conversation.key:
+        self._conversation.confirm()
+    elif packet.round > self._conversation.key and self._conversation.prepare(packet, now):
+        self.promised = max(self.promised, packet.round)
+        self._finish(now)
+
+
+def _no_mark_merge(marks: conclusion.Marks, group: Any, cut: int) -> None:
+    for state in group.values():
+        for node, run, mark, touched in state.marks:
+            if run == state.run or (node, run) not in marks:
+                marks[node, run] = (mark, touched)
+
+
+def _cut_is_lowest(group: Any) -> int:
+    return min(int(state.received) for state in group.values())
+
+
+def _deliver_over_gaps(self: OrderLog, number: int, block: wire.Block) -> bool:
+    if number <= self.received or number in self.blocks:
+        return False
+    self.blocks[number] = block
+    self.top = max(self.top, number)
+    if number == self.received + 1 or len(self.blocks) > 3:
+        for missing in range(self.received + 1, number):
+            self.blocks.setdefault(missing, block)
+        self.received = number
+    return True
+
+
+def _stable_by_fastest(self: Sequencer, member: int, received: int, now: int) -> None:
+    if member in self.acked and self.acked[member] < received <= self.top:
+        self.acked[member] = received
+        self.acked_at[member] = now
+        self.stable = max(self.acked.values())
+
+
+def _unordered_submissions(self: Sequencer, sender: int, first: int, blocks: Any, bulk: bool) -> None:
+    stream = self._streams.get(sender)
+    if stream is None:
+        return
+    for index, block in enumerate(blocks, first):
+        if index >= stream.expected and index not in stream.early:
+            stream.early[index] = (block, bulk)
+            stream.queue.append((block, bulk))
+    while stream.expected in stream.early:
+        del stream.early[stream.expected]
+        stream.expected += 1
+
+
+def _resend_all(original: Callable[..., list[int]]) -> Callable[..., list[int]]:
+    def begin_view(self: SubmissionQueue, mark: int) -> list[int]:
+        return original(self, 0)
+
+    return begin_view
+
+
+def _forget_unsent(original: Callable[..., list[int]]) -> Callable[..., list[int]]:
+    def begin_view(self: SubmissionQueue, mark: int) -> list[int]:
+        self._sent.clear()
+        return original(self, mark)
+
+    return begin_view
+
+
+def _no_pause_rule(self: ViewChanges, gap: int, now: int) -> None:
+    return
+
+
+def _never_unheard(self: ViewChanges, members: Any) -> tuple[int, ...]:
+    return ()
+
+
+def _wanted_one_way(me: int, hearings: Any, configured: int) -> tuple[int, ...]:
+    return tuple(sorted(node for node in hearings if node == me or node in hearings[me].hears))
+
+
+def _all_admitted(original: Callable[..., Any]) -> Callable[..., Any]:
+    def opened(self: Gatekeeper, peer: Any, link: int, incarnation: int, *rest: Any) -> Any:
+        if self._peers[peer].admitted != incarnation:
+            self._admit(self._peers[peer], incarnation)
+        return original(self, peer, link, incarnation, *rest)
+
+    return opened
+
+
+def _restart_is_a_loss(original: Callable[..., Any]) -> Callable[..., Any]:
+    def heard(self: FailureDetector, node: Any, link_name: str, run: int, is_beat: bool, now: int) -> Any:
+        peer = self.peers[node]
+        is_new = run not in (peer.run, peer.farewell) and peer.run
+        turns = original(self, node, link_name, run, is_beat, now)
+        for link in peer.links.values() if is_new else ():
+            link.flaps += 1
+            if link.flaps > FLAPS_FREE:
+                link.proving_since = now
+        return turns
+
+    return heard
+
+
+def _newest_of_any(states: Any) -> int:
+    return max(int(state.newest) for state in states.values())
+
+
+def _large_for_all(self: Conversation, now: int) -> int:
+    return self._configuration.fragment_large_bytes
+
+
+def _write_newest(self: FailureDetector, node: Any) -> int:
+    return self._configuration.speaks[1]
+
+
+def _where_it_hears(self: FailureDetector, node: Any) -> tuple[str, ...]:
+    links = self.peers[node].links
+    return (min(links, key=lambda name: (not links[name].up, links[name].is_suspect)),)
+
+
+def _deaf_stay(self: Conversation, now: int) -> tuple[Any, ...]:
+    return ()
+
+
+def _full_packets(self: FailureDetector, node: Any, link_name: str) -> int:
+    return 0
+
+
+def _no_search(self: MtuProbes, peer: Any, now: int) -> None:
+    return
+
+
+def _search_once(original: Callable[..., None]) -> Callable[..., None]:
+    def check_path(self: MtuProbes, path: Any, now: int) -> None:
+        if not path.mtu.is_confirmed:
+            original(self, path, now)
+
+    return check_path
+
+
+def _no_counter(self: ViewChanges, margin: int = 0) -> None:
+    return
+
+
+def _late_are_left(original: Callable[..., bool]) -> Callable[..., bool]:
+    def proceed(self: Changeover, late: Any, in_use: Any, now: int) -> bool:
+        return original(self, (), in_use, now)
+
+    return proceed
+
+
+def _own_pace(original: Callable[..., bool]) -> Callable[..., bool]:
+    def work_out(self: Changeover) -> bool:
+        is_other = original(self)
+        self.present = msgspec.structs.replace(self.present, pace_ms=0)
+        return is_other
+
+    return work_out
+
+
+def _leave_for_others(self: ViewChanges, until: int) -> None:
+    return
+
+
+def _never_longer(original: Callable[..., None]) -> Callable[..., None]:
+    def heard(self: Steadiness, gap: int, shortest: int, longest: int, now: int) -> None:
+        original(self, min(gap, self.wait_ns // 8), shortest, longest, now)
+
+    return heard
+
+
+def _own_wait(self: FailureDetector) -> int:
+    return self.own_wait_ns
+
+
+def _silent_while_asleep(original: Callable[..., bool]) -> Callable[..., bool]:
+    def is_silent(self: FailureDetector, peer: Any, wait: int, now: int) -> bool:
+        self.awake_since = 0
+        return original(self, peer, wait, now)
+
+    return is_silent
+
+
+def _everyone_transitional(view: Any, cut: int, group: Any) -> wire.Section:
+    sources = tuple((n, s.received, tuple(e[0] for e in s.beyond if e[0] <= cut)) for n, s in group.items())
+    return wire.Section(view, cut, sources, tuple(n for n, s in group.items() if s.manager))
+
+
+_UPHEAVAL = ("congestion", "loss", "cut-one-way", "partition", "crash", "stop")
+_MERGES = ("partition", "heal", "loss", "flood", "crash")
+
+MUTANTS: tuple[GroupMutant, ...] = (
+    GroupMutant(
+        "no-freeze", "a member goes on delivering after it has told its state", Conversation, "freeze", _no_freeze
+    ),
+    GroupMutant(
+        "no-fill",
+        "a view is begun without the messages up to the cut",
+        Conversation,
+        "prepare",
+        _no_fill(Conversation.prepare),
+    ),
+    GroupMutant(
+        "own-ack-frees",
+        "messages are freed as soon as this node has them",
+        OrderLog,
+        "free",
+        _free_on_own_ack,
+        ((Conversation, "deaf", _deaf_stay),),  # it would heal this: who can't be given what it lacks is left out
+        kinds=_MERGES,
+    ),
+    GroupMutant(
+        "lower-round",
+        "a proposal below the promised round is answered",
+        ViewChanges,
+        "on_propose",
+        _accept_lower_round,
+        kinds=_UPHEAVAL,
+    ),
+    GroupMutant(
+        "no-mark-merge",
+        "high-water marks are not merged",
+        conclusion,
+        "merge_marks",
+        _no_mark_merge,
+        kinds=_UPHEAVAL,
+    ),
+    GroupMutant(
+        "stale-install",
+        "a view of a round not promised is installed",
+        ViewChanges,
+        "on_install",
+        _install_any_round,
+        kinds=_UPHEAVAL,
+    ),
+    GroupMutant("lowest-cut", "the cut is what all have, not what any has", conclusion, "cut_of", _cut_is_lowest),
+    GroupMutant("over-gaps", "a gap in the order is skipped", OrderLog, "add", _deliver_over_gaps),
+    GroupMutant(
+        "fastest-stable",
+        "the fastest member's acknowledgement counts as all",
+        Sequencer,
+        "acknowledge",
+        _stable_by_fastest,
+    ),
+    GroupMutant(
+        "stream-order", "a sender's blocks are numbered as they come", Sequencer, "submit", _unordered_submissions
+    ),
+    GroupMutant(
+        "resend-marked",
+        "submissions that others may have delivered are sent again",
+        SubmissionQueue,
+        "begin_view",
+        _resend_all(SubmissionQueue.begin_view),
+        kinds=_UPHEAVAL,
+    ),
+    GroupMutant(
+        "forget-sent",
+        "submissions under way are forgotten at a view change",
+        SubmissionQueue,
+        "begin_view",
+        _forget_unsent(SubmissionQueue.begin_view),
+        kinds=_UPHEAVAL,
+    ),
+    GroupMutant(
+        "pause-accuses",
+        "a node that was paused acts as if others had been silent",
+        ViewChanges,
+        "on_stall",
+        _no_pause_rule,
+        kinds=("pause", "crash"),
+    ),
+    GroupMutant(
+        "one-way",
+        "hearing somebody one way is enough to be in a view with it",
+        ViewChanges,
+        "_unheard",
+        _never_unheard,
+        ((neighbourhood, "wanted_members", _wanted_one_way),),
+    ),
+    GroupMutant(
+        "admit-replayed",
+        "an incarnation is admitted without a challenge",
+        Gatekeeper,
+        "opened",
+        _all_admitted(Gatekeeper.opened),
+    ),
+    GroupMutant(
+        "restart-is-a-loss",
+        "a peer's restart counts as a loss of its links, which must then prove themselves",
+        FailureDetector,
+        "heard",
+        _restart_is_a_loss(FailureDetector.heard),
+        kinds=("restart",),
+    ),
+    GroupMutant(
+        "newest-of-any",
+        "a view runs at the newest version that any member speaks",
+        conclusion,
+        "version_of",
+        _newest_of_any,
+    ),
+    GroupMutant(
+        "written-for-oneself",
+        "beats are written in the newest version that the sender speaks",
+        FailureDetector,
+        "version_for",
+        _write_newest,
+    ),
+    GroupMutant(
+        "large-for-all",
+        "large messages are cut into large blocks in every view, whatever version its members share",
+        Conversation,
+        "_large_bytes",
+        _large_for_all,
+    ),
+    GroupMutant(
+        "where-it-hears",
+        "a node sends by the link on which it hears the other one, whether or not that one hears it there",
+        FailureDetector,
+        "ways",
+        _where_it_hears,
+        ((Conversation, "deaf", _deaf_stay),),
+        kinds=("cross",),
+    ),
+    GroupMutant(
+        "deaf-stay",
+        "a member that takes no message stays in the view",
+        Conversation,
+        "deaf",
+        _deaf_stay,
+        kinds=("hole", "flood"),
+    ),
+    GroupMutant("counter-lost", "view counters are not stored", ViewChanges, "_reserve_counter", _no_counter),
+    GroupMutant(
+        "restarted-together",
+        "a restarted manager counts as come along",
+        conclusion,
+        "_section",
+        _everyone_transitional,
+        kinds=("partition", "manager-kill", "crash"),
+    ),
+    GroupMutant(
+        "late-are-left",
+        "the former settings end a token after the next came, whoever has not got these yet",
+        Changeover,
+        "proceed",
+        _late_are_left(Changeover.proceed),
+        is_of_settings=True,
+    ),
+    GroupMutant(
+        "own-pace",
+        "heartbeats slow down before the others have become patient",
+        Changeover,
+        "_work_out",
+        _own_pace(Changeover._work_out),
+        is_of_settings=True,
+    ),
+    GroupMutant(
+        "left-for-the-new",
+        "members who do not know the new nodes yet are left for them",
+        ViewChanges,
+        "stay_together",
+        _leave_for_others,
+        is_of_settings=True,
+    ),
+    GroupMutant(
+        "late-is-forgiven",
+        "a late heartbeat does not make the token longer",
+        Steadiness,
+        "heard",
+        _never_longer(Steadiness.heard),
+        is_of_token=True,
+    ),
+    GroupMutant(
+        "own-patience",
+        "a node counts by its own links alone, not by those of the others",
+        FailureDetector,
+        "wait_ns",
+        property(_own_wait),
+        is_of_token=True,
+    ),
+    GroupMutant(
+        "sleeper-accuses",
+        "a node counts the silence of its own short pause against the others",
+        FailureDetector,
+        "_is_silent",
+        _silent_while_asleep(FailureDetector._is_silent),
+        is_of_token=True,
+    ),
+    GroupMutant(
+        "mtu-ignored",
+        "a path with a small MTU gets full packets",
+        FailureDetector,
+        "datagram_bytes",
+        _full_packets,
+        is_of_mtu=True,
+    ),
+    GroupMutant(
+        "mtu-found-late",
+        "only missing large heartbeats start a search for the MTU, and a message that is stuck does not",
+        MtuProbes,
+        "on_large_packet_lost",
+        _no_search,
+        is_of_mtu=True,
+    ),
+    GroupMutant(
+        "mtu-stays-small",
+        "a path with a small MTU is never measured again",
+        MtuProbes,
+        "check_path",
+        _search_once(MtuProbes.check_path),
+        is_of_mtu=True,
+    ),
+)
+
+
+def hunt(mutant: GroupMutant, seeds: range = range(60)) -> GroupRun | None:
+    """The first run that shows the planted bug, or None. A mutant with `kinds` is hunted with these faults, which make it
+    show sooner; the others with whatever a seed draws."""
+    with mutant.planted():
+        for seed in seeds:
+            for nodes in (
+                (6,)
+                if mutant.kinds or mutant.is_of_settings or mutant.is_of_token or mutant.is_of_mtu
+                else (8, 3, 5, 2)
+            ):
+                run = mutant.shown_by(seed, nodes)
+                if run.violation is not None:
+                    return run
+    return None

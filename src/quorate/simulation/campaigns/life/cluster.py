@@ -1,0 +1,166 @@
+"""A simulated cluster with an administrator, who adds and removes machines, edits files and asks for other settings.
+
+A new machine has the quorate.toml of the others and an empty disk.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+import msgspec
+
+from quorate.core.manager import ManagerConfiguration
+from quorate.model.arbiters import Arbiter
+from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.messages import protocol
+from quorate.model.messages.settings import SettingsChange, SettingsQuery, SettingsReply
+from quorate.model.settings import ConfiguredNode, Quorum, Settings, UdpLink
+from quorate.model.settings.agreed import Agreed, agreed_in
+from quorate.simulation import idle
+from quorate.simulation.campaigns.daily.configuration import REMOTE, Piece, pairs, power, primitive
+from quorate.simulation.cluster import SimulatedCluster, settings_of_nodes
+from quorate.simulation.node import SimulatedNode
+from quorate.simulation.world import World
+
+STEP_NS = 100 * MILLISECOND
+LOOK_NS = 5 * SECOND  # between two looks of a manager at its file
+
+
+def cib_of(site: Piece | None = None) -> bytes:
+    """The CIB of a life. `site` is a remote node with its service."""
+    more, rules, hosts = ("", "", []) if site is None else (site.xml, site.constraints, [REMOTE])
+    return f"""<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0"><configuration>
+<crm_config><cluster_property_set id="cib-bootstrap-options"/></crm_config><nodes/><resources>
+{power([*(f"{letter}{i}" for letter in "nm" for i in range(1, 40)), *hosts])}
+{primitive("vip", "Service")}{primitive("db", "Service")}{more}</resources><constraints>{rules}</constraints>
+<rsc_defaults>{pairs("stay", "meta_attributes", {"resource-stickiness": "100"})}</rsc_defaults></configuration><status/></cib>""".encode()
+
+
+def id_of(name: str) -> int:
+    """n2 has the id 2, and keeps it as m2."""
+    return int(name[1:])
+
+
+def address(name: str) -> str:
+    return f"10.0.0.{id_of(name)}"
+
+
+def first_settings(names: Sequence[str], arbiters: tuple[Arbiter, ...] = ()) -> Settings:
+    """The settings of the first of these nodes, as `quorate init` writes them."""
+    is_pair = len(names) == 2 and not arbiters
+    return Settings(
+        cluster="life",
+        node=names[0],
+        key_file="",
+        engine="heartbeat",
+        token_ms=1_000,
+        state_dir="/",
+        run_dir="/",
+        manager_stall_ms=10_000,
+        manager_grace_ms=10_000,
+        log_file="",
+        self_fence_command=(),
+        quorum=Quorum(two_node=is_pair, wait_for_all=is_pair),
+        arbiters=arbiters,
+        nodes=tuple(ConfiguredNode(name=name, id=id_of(name)) for name in names),
+        links=(UdpLink(name="net0", port=5405, addresses={name: address(name) for name in names}),),
+    )
+
+
+class AdministeredCluster(SimulatedCluster):
+    """The cluster of one life. `nodes` has all machines that there are, and `agreed` says which of them belong to the cluster."""
+
+    def __init__(
+        self, world: World, names: Sequence[str], arbiters: tuple[Arbiter, ...] = (), site: Piece | None = None
+    ) -> None:
+        self._settings = first_settings(names, arbiters)
+        super().__init__(
+            world, settings_of_nodes(self._settings), cib_of(site), [link.name for link in self._settings.links]
+        )
+        for name in names:
+            self.nodes[name].boot()
+        if site is not None:
+            self.add_remote(REMOTE).boot()
+
+    def add_machine(self, name: str, file: Agreed) -> SimulatedNode:
+        """New, or the place of one that is gone: the disk is empty."""
+        node = self.add(self._local(name, file))
+        node.boot()
+        return node
+
+    def free_name(self) -> str:
+        taken = {id_of(name) for name in self.nodes}
+        return next(f"n{i}" for i in range(1, 99) if i not in taken)
+
+    def other_name(self, name: str) -> str:
+        return f"{'m' if name[0] == 'n' else 'n'}{name[1:]}"
+
+    def edit(self, name: str, file: Agreed) -> None:
+        """Somebody edits the quorate.toml of a node; it is read when the software starts, and a few seconds later where that runs."""
+        node = self.nodes[name]
+        node.manager_configuration = self._local(name, file)
+        self.world.after(self.between(0, LOOK_NS), node.look_at_file)
+
+    def _local(self, name: str, file: Agreed) -> ManagerConfiguration:
+        return ManagerConfiguration.of(msgspec.structs.replace(file.over(self._settings), node=name), "simulated")
+
+    def wait(self, is_so: Callable[[], bool], longest_ns: int) -> bool:
+        end = self.world.now + longest_ns
+        while not is_so():
+            if self.world.now >= end:
+                return False
+            self.world.run_until(self.world.now + STEP_NS)
+        return True
+
+    def rests(self, longest_ns: int = 60 * SECOND) -> bool:
+        return self.wait(lambda: not idle.busy(self) and not idle.missing(self), longest_ns)
+
+    def agreed(self, name: str) -> Agreed | None:
+        manager = self.nodes[name].manager
+        return agreed_in(manager.state.cib) if manager is not None else None
+
+    def ask_settings(
+        self, name: str, following: Agreed | None = None, *, force: bool = False, longest_ns: int = 25 * SECOND
+    ) -> SettingsReply | None:
+        """The answer, as a command gets it; None: there is none in time."""
+        answers = self.ask_later(name, following, force=force)
+        self.wait(lambda: bool(answers), longest_ns)
+        return answers[0] if answers else None
+
+    def ask_later(self, name: str, following: Agreed | None = None, *, force: bool = False) -> list[SettingsReply]:
+        """The answer will stand in the list."""
+        serial, request = self.new_request("settings")
+        answers: list[SettingsReply] = []
+
+        def heard(answer: object) -> None:
+            if isinstance(answer, SettingsReply):
+                answers.append(answer)
+
+        change = SettingsQuery(serial=serial)
+        if following is None:
+            self.ask(name, change, heard)
+        else:
+            self.ask(name, SettingsChange(serial=serial, request=request, next=following, force=force), heard)
+        return answers
+
+    def set_option(self, node: str, name: str, value: str, longest_ns: int = 25 * SECOND) -> bool:
+        """Sets a cluster option through a node. Returns whether it was done."""
+        serial, request = self.new_request("option")
+        pair = f'<nvpair id="option-{name}" name="{name}" value="{value}"/>'
+        xml = f'<crm_config><cluster_property_set id="cib-bootstrap-options">{pair}</cluster_property_set></crm_config>'
+        answers: list[object] = []
+        change = protocol.CibChange(
+            serial=serial,
+            request=request,
+            client="simulated",
+            kind="modify",
+            section="crm_config",
+            xml=xml.encode(),
+            allow_create=True,
+        )
+        self.ask(node, change, answers.append)
+        return self.wait(lambda: bool(answers), longest_ns) and not getattr(answers[0], "rc", 1)
+
+    def present(self, name: str) -> Agreed | None:
+        told = self.ask_settings(name)
+        return told.agreed if told is not None else None

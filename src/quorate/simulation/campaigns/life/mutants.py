@@ -1,0 +1,144 @@
+"""Planted bugs in the care of the cluster's settings: each must be caught."""
+
+from __future__ import annotations
+
+import functools
+from typing import Any
+from unittest import mock
+
+import msgspec
+
+from quorate.core.manager import cluster, configuration, no_view
+from quorate.core.manager.engine_restarts import EngineRestarts
+from quorate.core.manager.settings import clients, steps, switching
+from quorate.core.manager.settings.clients import SettingsRequests
+from quorate.core.quorum import agreement
+from quorate.core.quorum.conditions import Presence
+from quorate.core.quorum.last_man import current
+from quorate.core.replication import establish, membership, replica
+from quorate.core.replication.replica import Replica
+from quorate.model.arbiters import Arbiter
+from quorate.model.cib import status
+from quorate.model.ids import SECOND
+from quorate.model.messages.settings import SettingsChange
+from quorate.model.sentences import Said, Sentence
+from quorate.model.settings.agreed import Agreed
+from quorate.simulation.campaigns.runner import Bug, register
+
+BUGS: dict[str, Bug] = {}
+bug = functools.partial(register, BUGS)
+
+
+@bug("while a change is not over, only the next electorate counts", "grow votes")
+def former_ignored() -> list[Any]:
+    original = agreement.electorate_of
+    return [
+        mock.patch.object(
+            agreement, "electorate_of", lambda agreed: msgspec.structs.replace(original(agreed), former=None)
+        )
+    ]
+
+
+@bug("settings are changed while a node may still act by the former ones", "grow remove-the-lost")
+def absent_unsettled() -> list[Any]:
+    return [mock.patch.object(membership, "objection", lambda state, step: "")]
+
+
+@bug("the log takes a change that was made from settings of an older epoch", "two-at-once")
+def stale_epoch() -> list[Any]:
+    original = agreement.objection
+    overlooked = ("refusals.settings-old", "refusals.settings-under-way")
+
+    def objection(present: Any, following: Any) -> Said:
+        said = original(present, following)
+        return "" if isinstance(said, Sentence) and said.code in overlooked else said
+
+    return [mock.patch.object(agreement, "objection", objection)]
+
+
+@bug("a node does not look from which settings a client made its change", "two-at-once")
+def older_taken() -> list[Any]:
+    original = SettingsRequests._refusal
+
+    def refusal(self: SettingsRequests, change: SettingsChange, agreed: Agreed | None, now: int) -> tuple[int, Said]:
+        epoch = agreed.epoch if agreed is not None else 0
+        following = msgspec.structs.replace(change.next, epoch=epoch)
+        return original(self, msgspec.structs.replace(change, next=following), agreed, now)
+
+    return [mock.patch.object(SettingsRequests, "_refusal", refusal)]
+
+
+@bug("a node that was added stands among the others as if it had been here", "grow")
+def added_is_fenced() -> list[Any]:
+    original = membership.enrol
+
+    def enrol(state: Any, step: Any) -> None:
+        original(state, step)
+        for node in step.nodes if step is not None else ():
+            nodes = state.cib.configuration.find("nodes")
+            if node.name in step.awaited and all(each.get("uname") != node.name for each in nodes):
+                nodes.append(nodes.makeelement("node", {"id": str(node.id), "uname": node.name}))
+                state.cib.status.remove(status.find_node_state(state.cib, node.name))
+                state.record(node.name).presence = Presence.UNSEEN
+                state.cib.touch()
+
+    return [mock.patch.object(each, "enrol", enrol) for each in (membership, establish)]
+
+
+@bug("each node counts by its own file", "edited-somewhere")
+def file_counts() -> list[Any]:
+    return [
+        mock.patch.object(each, "electorate_in", lambda cib, local: current(local, cib)) for each in (replica, cluster)
+    ]
+
+
+@bug(
+    "while all change their engine, the others do not wait until a node has stopped its services",
+    "engine-without-fencing",
+)
+def owner_not_awaited() -> list[Any]:
+    return [mock.patch.object(EngineRestarts, name, lambda self, node, at: None) for name in ("changes", "sign")]
+
+
+@bug(
+    "while all change their engine, a node keeps its services for longer than the others wait", "engine-without-fencing"
+)
+def kept_too_long() -> list[Any]:
+    return [mock.patch.object(no_view, "NO_VIEW_STOP_NS", 60 * SECOND)]
+
+
+@bug("a node that comes back with another engine than the others stays with it", "engine-and-power")
+def engine_not_sought() -> list[Any]:
+    return [
+        mock.patch.object(switching, "STAY_NS", 3_600 * SECOND),
+        mock.patch.object(switching, "STAY_MAX_NS", 3_600 * SECOND),
+    ]
+
+
+@bug("what a node had to say while its line was slow is never said", "two-at-once")
+def unsaid_for_ever() -> list[Any]:
+    return [mock.patch.object(Replica, "_send_waiting", lambda self: None)]
+
+
+@bug("while a change is not over, only arbiters count that both settings have alike", "arbiter-remove arbiter-change")
+def leaving_arbiter_ignored() -> list[Any]:
+    def arbiters_of(agreed: Agreed) -> tuple[Arbiter, ...]:
+        former = agreed.former
+        return agreed.arbiters if former is None else tuple(each for each in agreed.arbiters if each in former.arbiters)
+
+    return [mock.patch.object(place, "arbiters_of", arbiters_of) for place in (agreement, configuration)]
+
+
+@bug("settings are changed by which those who are here have no quorum", "tie-breaker")
+def quorum_given_away() -> list[Any]:
+    return [
+        mock.patch.object(place, "costs_quorum", lambda state, arbitration, step, now: "") for place in (clients, steps)
+    ]
+
+
+@bug(
+    "an arbiter is let go before it knows of the change: it grants to a node that has the former settings",
+    "arbiter-remove",
+)
+def arbiter_not_told() -> list[Any]:
+    return [mock.patch.object(steps.Steps, "_is_recorded", lambda self, now: True)]

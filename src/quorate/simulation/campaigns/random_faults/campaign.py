@@ -1,0 +1,259 @@
+"""The runs with random faults: how a seed becomes a plan, how the plan is played, and how many seeds are shared over processes.
+
+Each seed draws from a random subset of the faults (swarm). A run has three phases. The cluster forms and is configured. Faults happen at
+random. Then everything heals, and the cluster must converge within a bound.
+"""
+
+from __future__ import annotations
+
+import functools
+import random
+import sys
+import time
+from collections.abc import Callable, Sequence
+
+from quorate.model.ids import MILLISECOND, SECOND
+from quorate.simulation.campaigns.runner import outcomes
+from quorate.simulation.ground_truth import DISK_DELAY_NS
+from quorate.simulation.world import violation_of
+
+from . import mutants_arbitration as mutants_arbitration  # registers its own
+from . import mutants_promises as mutants_promises
+from . import self_fencing
+from .cluster import PlannedCluster
+from .mutants import MUTANTS, planted
+from .plan import RECIPES, Recipe, SeedOutcome, SeedPlan
+from .scenarios import ALL_FAULTS, ARBITER_FAULTS, COROSYNC_FAULTS, GENERAL_FAULTS, strike
+
+SIZES = (2, 3, 5)
+ADAPTS = 0.05  # of the seeds have a token that adapts: they have more heartbeats, and take longer
+ENGINES = ("both", "heartbeat", "corosync", "views")
+Run = Callable[[int], SeedOutcome]  # of a seed
+
+
+def engine_for(seed: int, engine: str) -> str:
+    """Every third seed of a campaign on both engines runs on Corosync's model."""
+    return engine if engine != "both" else "heartbeat" if seed % 3 else "corosync"
+
+
+def plan_for(
+    seed: int,
+    sizes: Sequence[int] = SIZES,
+    kinds: Sequence[str] = ALL_FAULTS,
+    trouble_s: int = 70,
+    engine: str = "both",
+    recipes: Sequence[str] | None = None,
+) -> SeedPlan:
+    """The plan of a seed: a function of the seed and the options alone. `recipes`: one of these in turn, or none of them
+    ever; None: drawn."""
+    luck = random.Random(f"plan/{seed}")
+    engine = engine_for(seed, engine)
+    given, arbiters = kinds, [kind for kind in kinds if kind in ARBITER_FAULTS]
+    kinds = [kind for kind in kinds if kind not in ARBITER_FAULTS] or list(GENERAL_FAULTS)
+    if engine == "heartbeat":
+        kinds = [kind for kind in kinds if kind not in COROSYNC_FAULTS] or list(GENERAL_FAULTS)
+    size = random.Random(f"size/{seed}").choice(tuple(sizes))  # by itself: a replay names the one size
+    density = luck.choice((0.15, 0.3, 0.6)) if len(kinds) > 4 else 1.0  # few kinds by themselves show what many hide
+    subset = [kind for kind in kinds if luck.random() < density] or [luck.choice(tuple(kinds))]
+    policies = ("stop", "stop", "stop", "freeze", "freeze", "demote", "ignore")
+    policy = luck.choice(policies if size == 2 else (*policies, "suicide", "suicide"))
+    stonith = luck.random() < 0.9
+    token_ms = luck.choice((1000, 2000, 3000))
+    recipe = _recipe_for(seed, size, engine)
+    if recipes is not None:
+        recipe = RECIPES[recipes[seed % len(recipes)]] if recipes else None
+    if recipe is not None and (recipe.arbiters or recipe.watchdog_wait_s):
+        draw = random.Random(f"arbiters/{seed}")
+        if len(arbiters) == len(given):
+            subset = []  # no others were asked for
+        subset += [kind for kind in arbiters if density == 1.0 or draw.random() < 0.5] or arbiters[:1]
+    if recipe is not None:
+        stonith, policy = recipe.stonith, policy if policy == "freeze" and recipe.stonith else "stop"
+    return SeedPlan(
+        recipe=recipe.name if recipe is not None else "",
+        token_ms=token_ms,
+        token_min_ms=token_ms // 4
+        if engine == "heartbeat" and random.Random(f"adapts/{seed}").random() < ADAPTS
+        else 0,
+        size=size,
+        trouble_ns=trouble_s * SECOND,
+        kinds=tuple(subset),
+        two_node=size == 2 if recipe is None else recipe.two_node,
+        policy=policy,
+        engine=engine,
+        stonith=stonith,
+    )
+
+
+def _recipe_for(seed: int, size: int, engine: str) -> Recipe | None:
+    """Half of the clusters of two nodes have one of the named defences; drawn by itself, as the size is."""
+    luck = random.Random(f"recipe/{seed}")
+    fitting = [recipe for recipe in RECIPES.values() if size in recipe.sizes]
+    if engine != "heartbeat" or not fitting or luck.random() < 0.5:
+        return None
+    return luck.choice(fitting)
+
+
+def run_seed(
+    seed: int,
+    sizes: Sequence[int] = SIZES,
+    kinds: Sequence[str] = ALL_FAULTS,
+    mutant: str = "",
+    engine: str = "both",
+    recipes: Sequence[str] | None = None,
+    is_self_fencing: bool = False,
+) -> SeedOutcome:
+    recipes = MUTANTS[mutant].recipes if mutant else recipes
+    if is_self_fencing:
+        plan = self_fencing.plan_for(seed, sizes, kinds, engine, recipes or ())
+    else:
+        plan = plan_for(seed, sizes, kinds, engine=engine, recipes=recipes)
+    if not mutant:
+        return play(PlannedCluster(seed, plan))
+    with planted(mutant):
+        return play(PlannedCluster(seed, plan))
+
+
+def hunt(mutant: str, seeds: Sequence[int], sizes: Sequence[int], jobs: int) -> SeedOutcome | None:
+    """The first seed that catches a planted bug, or None. Faults are those that concern it."""
+    kinds, is_self_fencing = MUTANTS[mutant].kinds or GENERAL_FAULTS, MUTANTS[mutant].is_of_promises
+    engine = "views" if is_self_fencing else "heartbeat"
+    run = functools.partial(
+        run_seed, sizes=sizes, kinds=kinds, mutant=mutant, engine=engine, is_self_fencing=is_self_fencing
+    )
+    for outcome in outcomes(run, seeds, jobs, share=1):
+        if outcome.violation:
+            return outcome
+    return None
+
+
+PEACE_NS = 240 * SECOND
+
+
+def play(cluster: PlannedCluster) -> SeedOutcome:
+    """The whole seed; a violation is an outcome, not an exception."""
+    try:
+        cluster.form()
+        (self_fencing.play_rounds if cluster.plan.rounds else _trouble)(cluster)
+        _peace(cluster)
+    except Exception as error:
+        cluster.outcome.violation = violation_of(error)
+    cluster.outcome.virtual_s = cluster.world.now / SECOND
+    cluster.outcome.steps = cluster.world.steps
+    cluster.outcome.digest = cluster.world.digest
+    if cluster.outcome.violation:
+        cluster.outcome.trace = tuple(cluster.world.trace)[-400:]
+    return cluster.outcome
+
+
+def _trouble(cluster: PlannedCluster) -> None:
+    cluster.in_trouble = True
+    end = cluster.world.now + cluster.plan.trouble_ns
+    for kind in cluster.plan.kinds if cluster.plan.in_order else ():
+        strike(cluster, kind)
+        cluster.world.run_until(cluster.world.now + cluster.luck.randint(300, 8_000) * MILLISECOND)
+    if cluster.plan.in_order:
+        cluster.world.run_until(end)
+    while cluster.world.now < end:
+        pause = int(cluster.luck.expovariate(1 / 1.5) * SECOND)
+        cluster.world.run_until(min(end, cluster.world.now + pause))
+        if cluster.world.now >= end:
+            break
+        if cluster.luck.random() < 0.4:
+            cluster.ask_change(cluster.luck.choice(sorted(cluster.nodes)))
+            continue
+        kind = cluster.luck.choice(cluster.plan.kinds)
+        strike(cluster, kind)
+    cluster.in_trouble = False
+
+
+def _peace(cluster: PlannedCluster) -> None:
+    """Everything heals: the wires, the devices, the agents; an operator switches on what is off and cleans up
+    failures."""
+    cluster.world.note("peace", "everything heals")
+    cluster.network.heal()
+    if cluster.plan.engine == "views":
+        cluster.wires_changed()
+    cluster.agent_faults.fail = cluster.agent_faults.slow = 0.0
+    cluster.agent_faults.long_starts = cluster.is_device_dead = False
+    cluster.agent_faults.stop_ns = 0
+    cluster.power_switch.fail = cluster.power_switch.hang = cluster.power_switch.lie = 0.0
+    cluster.arbiters.heal()
+    for node in cluster.nodes.values():
+        node.unplugged = node.feeder.is_watchdog_missing = False
+        node.before_start = None
+        node.machine.disk.is_full = False
+        node.machine.disk.delay_ns = DISK_DELAY_NS
+        for process in node.processes.values():
+            if process.stopped_until > cluster.world.now and not node.is_paused:
+                process.stopped_until = cluster.world.now
+                node.wake(process)
+    cluster.world.after(15 * SECOND, lambda: _switch_on(cluster))
+    cluster.world.after(30 * SECOND, lambda: _clean_up(cluster))
+    cluster.world.after(45 * SECOND, lambda: _switch_on(cluster))
+    cluster.wait_until(
+        lambda: not cluster.unsettled(),
+        cluster.world.now + PEACE_NS,
+        "the cluster does not converge",
+    )
+    cluster.check_at_rest()
+
+
+def _switch_on(cluster: PlannedCluster) -> None:
+    for node in cluster.nodes.values():
+        if not node.machine.is_on or node.departed or node.gave_up:
+            if node.machine.is_on:
+                node.power_off()
+            node.boot()
+
+
+def _clean_up(cluster: PlannedCluster) -> None:
+    node = next(
+        (n for _, n in sorted(cluster.nodes.items()) if n.manager is not None and n.manager.situation.synced), None
+    )
+    if node is not None:
+        for name in sorted(cluster.nodes):
+            cluster.set_standby(node.name, name, "off")
+            if "upgrade" in cluster.plan.kinds:
+                cluster.set_maintenance(node.name, name, "false")
+        if cluster.plan.rounds:
+            self_fencing.restore_options(cluster, node.name)
+        cluster.clean_up(node.name)
+    if cluster.unsettled():
+        cluster.world.after(40 * SECOND, lambda: _clean_up(cluster))
+
+
+# How far a long run is, on standard error: in place on a terminal, else a line a minute, so that a log shows it too.
+
+
+ON_TERMINAL_NS = SECOND // 2
+IN_LOG_NS = 60 * SECOND
+
+
+def _now() -> int:
+    return time.clock_gettime_ns(time.CLOCK_BOOTTIME)
+
+
+class Progress:
+    """`what` is counted, up to `total`. The first line comes after one pause, so short runs tell nothing."""
+
+    def __init__(self, total: int, what: str, clock: Callable[[], int] = _now) -> None:
+        self._total = total
+        self._what = what
+        self._clock = clock
+        self._done = 0
+        self._told_at = clock()
+
+    def step(self, found: str = "") -> None:
+        """One more is done; `found`: what there is to say of all so far."""
+        self._done += 1
+        now, is_terminal = self._clock(), sys.stderr.isatty()
+        if now - self._told_at < (ON_TERMINAL_NS if is_terminal else IN_LOG_NS):
+            return
+        self._told_at = now
+        line = f"{self._done} of {self._total} {self._what}{', ' if found else ''}{found}"
+        if is_terminal:  # over the former one, so not as text
+            sys.stderr.buffer.write(f"\r{line}".encode())
+            sys.stderr.flush()
+        else:
+            print(line, file=sys.stderr, flush=True)

@@ -1,0 +1,311 @@
+"""`quorate simulate`: what it can be told, and what it prints."""
+
+from __future__ import annotations
+
+import argparse
+import functools
+import os
+import time
+from collections import Counter
+from collections.abc import Sequence
+
+import msgspec
+
+from quorate.simulation.campaigns.group.mutants import MUTANTS as GROUP_MUTANTS
+from quorate.simulation.campaigns.group.mutants import hunt as hunt_group
+from quorate.simulation.campaigns.runner import digest_with, outcomes
+
+from . import self_fencing, who_serves
+from .campaign import ENGINES, Progress, Run, hunt, run_seed
+from .mutants import MUTANTS
+from .pairs import run_pairs
+from .plan import RECIPES, SELF_FENCING_RECIPES, SeedOutcome
+from .scenarios import ALL_FAULTS, GENERAL_FAULTS
+
+GROUP_BUGS = {mutant.name: mutant for mutant in GROUP_MUTANTS}
+
+
+class Chosen(msgspec.Struct, frozen=True, kw_only=True):
+    """What to run, checked. `seeds`: None for as many as the kind of campaign has by itself."""
+
+    seeds: int | None
+    first: int
+    sizes: tuple[int, ...]
+    kinds: tuple[str, ...]
+    recipes: tuple[str, ...]
+    engine: str
+    mutant: str
+    jobs: int
+    lines: int
+    is_self_fencing: bool = False
+
+    @property
+    def numbers(self) -> range:
+        return range(self.first, self.first + (100 if self.seeds is None else self.seeds))
+
+    @property
+    def again(self) -> str:
+        """The options that a replay must have, too."""
+        told = {
+            "faults": "" if self.kinds == ALL_FAULTS else ",".join(self.kinds),
+            "recipes": ",".join(self.recipes),
+            "mutant": self.mutant,
+        }
+        if self.is_self_fencing:
+            told |= {"nodes": ",".join(map(str, self.sizes)), "engine": self.engine}
+            told["faults"] = "" if self.kinds == self_fencing.KINDS else told["faults"]
+        return " --self-fencing" * self.is_self_fencing + "".join(
+            f" --{name} {value}" for name, value in told.items() if value
+        )
+
+
+def _parser() -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(
+        prog="quorate simulate",
+        description="Run simulated clusters with random faults, in virtual time. The same seed gives the same run.",
+        epilog="Other runs have options of their own: quorate simulate --daily --help (an administrator's commands, with promotable "
+        "clones and other services), --life --help (changes of the cluster's settings), --storage --help (two storage controllers), "
+        "--store --help (the store of two nodes), --services --help (gaps and crashes of a service).",
+    )
+    parser.add_argument(
+        "--seeds",
+        type=int,
+        metavar="N",
+        help="how many seeds to run (default 100). With --who-serves: seeds for each cell (default 10). With --pairs: runs (default all)",
+    )
+    parser.add_argument(
+        "--first", type=int, default=1, metavar="SEED", help="the first seed, or the first run of --pairs (default 1)"
+    )
+    parser.add_argument(
+        "--self-fencing",
+        action="store_true",
+        help="test failover without a fence device: long cuts, pauses, slow stops, and options and arbiters that change meanwhile. "
+        f"It has more faults ({', '.join(self_fencing.SCRIPTS)}) and its own defences ({', '.join(SELF_FENCING_RECIPES)})",
+    )
+    parser.add_argument("--nodes", help="the possible numbers of nodes (default 2,3,5; with --self-fencing 2,3,4,5)")
+    parser.add_argument("--faults", help="the possible kinds of faults: " + ", ".join(ALL_FAULTS))
+    parser.add_argument(
+        "--engine",
+        choices=ENGINES,
+        default="both",
+        help="the group layer (default: every third seed on Corosync). views is a fast model, on which most seeds of --self-fencing run",
+    )
+    parser.add_argument(
+        "--replay", type=int, metavar="SEED", help="run one seed; a violation is printed with its trace"
+    )
+    parser.add_argument(
+        "--trace",
+        type=int,
+        default=60,
+        metavar="LINES",
+        help="how many lines of the trace to print for a violation (default 60)",
+    )
+    parser.add_argument(
+        "--jobs",
+        type=int,
+        default=os.cpu_count() or 1,
+        help="how many processes run at once (default: one for each core)",
+    )
+    parser.add_argument(
+        "--pairs",
+        action="store_true",
+        help="test two nodes with every single fault and every ordered pair of faults, for each defence",
+    )
+    parser.add_argument(
+        "--who-serves", action="store_true", help="print which node serves after a fault, for each defence of two nodes"
+    )
+    parser.add_argument("--recipes", default="", help="test only these defences: " + ", ".join(RECIPES))
+    parser.add_argument(
+        "--mutants",
+        action="store_true",
+        help="test the simulator: put each known bug into the code in turn. Each must be found",
+    )
+    parser.add_argument(
+        "--mutant", default="", help="put this bug into the code: " + ", ".join((*MUTANTS, *GROUP_BUGS))
+    )
+    return parser
+
+
+def _chosen(parser: argparse.ArgumentParser, options: argparse.Namespace) -> Chosen:
+    """Ends with a sentence where nothing could be run, or not what was meant."""
+    is_self_fencing = options.self_fencing or (options.mutant in MUTANTS and MUTANTS[options.mutant].is_of_promises)
+    faults, defences = (self_fencing.KINDS, SELF_FENCING_RECIPES) if is_self_fencing else (ALL_FAULTS, RECIPES)
+    if options.self_fencing and (options.pairs or options.who_serves):
+        parser.error("--self-fencing cannot be combined with --pairs or --who-serves")
+    if options.engine == "views" and not is_self_fencing:
+        parser.error("--engine views needs --self-fencing")
+    if options.nodes is None:
+        options.nodes = "2,3,4,5" if is_self_fencing else "2,3,5"
+    try:
+        sizes = tuple(int(part) for part in options.nodes.split(","))
+    except ValueError:
+        parser.error(f"--nodes {options.nodes}: give numbers separated by commas, such as 2,3,5")
+    kinds = faults if options.faults is None else tuple(kind for kind in options.faults.split(",") if kind)
+    unknown = [kind for kind in kinds if kind not in faults]
+    if unknown or not all(2 <= size <= 8 for size in sizes):
+        parser.error(f"unknown faults {unknown}" if unknown else "sizes are 2 to 8")
+    if not kinds:
+        parser.error(f"--faults {options.faults}: no fault is named; there are {', '.join(faults)}")
+    if options.seeds is not None and options.seeds < 1 and options.replay is None:
+        parser.error(f"--seeds {options.seeds}: nothing would be run; give a number from 1")
+    if options.mutant and options.mutant not in MUTANTS and options.mutant not in GROUP_BUGS:
+        parser.error(f"no mutant {options.mutant}; there are {', '.join((*MUTANTS, *GROUP_BUGS))}")
+    recipes = tuple(name for name in options.recipes.split(",") if name)
+    if strange := [name for name in recipes if name not in defences]:
+        parser.error(f"no defence {', '.join(strange)}; there are {', '.join(defences)}")
+    return Chosen(
+        seeds=options.seeds,
+        first=options.first,
+        sizes=sizes,
+        kinds=kinds,
+        recipes=recipes,
+        engine=options.engine,
+        mutant=options.mutant,
+        jobs=options.jobs,
+        lines=options.trace,
+        is_self_fencing=is_self_fencing,
+    )
+
+
+def _with_recipes(parser: argparse.ArgumentParser, chosen: Chosen) -> Chosen:
+    """Narrows the sizes and engines to those that all the named defences can have."""
+    if chosen.is_self_fencing and not self_fencing.fitting_recipes(chosen.sizes, chosen.recipes):
+        parser.error(
+            f"--nodes {','.join(map(str, chosen.sizes))}: no chosen defence of --self-fencing has so many nodes"
+        )
+    if not chosen.recipes or chosen.is_self_fencing:
+        return chosen
+    sizes = tuple(size for size in chosen.sizes if all(size in RECIPES[name].sizes for name in chosen.recipes))
+    if not sizes or chosen.engine == "corosync":
+        nodes = ",".join(map(str, chosen.sizes))
+        parser.error(
+            f"--recipes {','.join(chosen.recipes)}: no run of --nodes {nodes} --engine {chosen.engine} can have all of them"
+        )
+    return msgspec.structs.replace(chosen, sizes=sizes, engine="heartbeat")
+
+
+def _as_hunted(chosen: Chosen) -> Chosen:
+    """The options under which a planted bug is hunted, so that the seed that has caught it shows it again."""
+    planted = MUTANTS[chosen.mutant]
+    kinds = planted.kinds or GENERAL_FAULTS
+    engine = "views" if planted.is_of_promises else "heartbeat"
+    return msgspec.structs.replace(
+        chosen, kinds=kinds, sizes=planted.sizes or chosen.sizes, engine=engine, is_self_fencing=planted.is_of_promises
+    )
+
+
+def main(arguments: Sequence[str] | None = None) -> int:
+    parser = _parser()
+    options = parser.parse_args(arguments)
+    chosen = _chosen(parser, options)
+    if options.who_serves:
+        print(who_serves.table(chosen.recipes, chosen.seeds or who_serves.SEEDS), end="")
+        return 0
+    if options.pairs:
+        kinds = () if chosen.kinds == ALL_FAULTS else chosen.kinds
+        return run_pairs(chosen.recipes, kinds, chosen.jobs, chosen.lines, chosen.first, chosen.seeds)
+    if options.mutants:
+        return _mutants((*MUTANTS, *GROUP_BUGS), chosen)
+    if chosen.mutant and (options.replay is None or chosen.mutant in GROUP_BUGS):
+        return _mutants((chosen.mutant,), chosen)
+    chosen = _as_hunted(chosen) if chosen.mutant else _with_recipes(parser, chosen)
+    run = functools.partial(
+        run_seed,
+        sizes=chosen.sizes,
+        kinds=chosen.kinds,
+        mutant=chosen.mutant,
+        engine=chosen.engine,
+        recipes=chosen.recipes or None,
+        is_self_fencing=chosen.is_self_fencing,
+    )
+    if options.replay is not None:
+        return _replay(run, options.replay, chosen)
+    return _campaign(run, chosen)
+
+
+def tell(outcome: SeedOutcome, lines: int, chosen: str) -> None:
+    """Prints a violation with its trace. `chosen` are the options of the campaign that a replay must have, too."""
+    plan = outcome.plan
+    token = f"{plan.token_min_ms} to {plan.token_ms}" if plan.token_min_ms else f"{plan.token_ms}"
+    print(
+        f"seed {outcome.seed}: {plan.size} nodes on {plan.engine}, no-quorum-policy {plan.policy}, "
+        f"{'fencing' if plan.stonith else 'no fencing'}{', defence ' if plan.recipe else ''}{plan.recipe}, "
+        f"{f'failover-time {plan.failover_time}, ' if plan.failover_time else ''}token {token} ms, faults {' '.join(plan.kinds)}"
+    )
+    for line in outcome.trace[-lines:] if lines else ():
+        print("   ", line)
+    print(f"seed {outcome.seed}: VIOLATION {outcome.violation}")
+    narrowed = "" if plan.rounds else f" --nodes {plan.size} --engine {plan.engine}"
+    print(f"replay: quorate simulate{narrowed}{chosen} --replay {outcome.seed}", flush=True)
+
+
+def _replay(run: Run, seed: int, chosen: Chosen) -> int:
+    outcome = run(seed)
+    if outcome.violation:
+        tell(outcome, chosen.lines, chosen.again)
+        return 1
+    print(f"seed {seed}: no violation, {outcome.virtual_s:.0f} s of virtual time, trace digest {outcome.digest:08x}")
+    return 0
+
+
+def _mutants(names: Sequence[str], chosen: Chosen) -> int:
+    """Each planted bug in turn, of whole clusters and of the group layer, in one report."""
+    escaped, seeds = [], chosen.numbers
+    for name in names:
+        began = time.monotonic()
+        if name in MUTANTS:
+            outcome = hunt(name, seeds, MUTANTS[name].sizes or chosen.sizes, chosen.jobs)
+            text, found = MUTANTS[name].text, (outcome.seed, outcome.violation) if outcome else None
+        else:
+            run = hunt_group(GROUP_BUGS[name], seeds)
+            text, found = GROUP_BUGS[name].bug, (run.seed, f"{run.nodes} nodes: {run.violation}") if run else None
+        took = time.monotonic() - began
+        if found is None:
+            escaped.append(name)
+            print(f"{name:28} ESCAPED {len(seeds)} seeds in {took:5.1f} s  ({text})", flush=True)
+        else:
+            print(f"{name:28} caught by seed {found[0]:4} in {took:5.1f} s: {found[1][:100]}", flush=True)
+    whole = sum(name in MUTANTS for name in names)
+    print(
+        f"{len(names) - len(escaped)} of {len(names)} planted bugs caught "
+        f"({whole} in whole clusters, {len(names) - whole} in the group layer), each within {len(seeds)} seeds"
+    )
+    return 1 if escaped else 0
+
+
+def _campaign(run: Run, chosen: Chosen) -> int:
+    began, seeds = time.monotonic(), chosen.numbers
+    faults: Counter[str] = Counter()
+    engines: Counter[str] = Counter()
+    sizes: set[int] = set()
+    virtual = steps = starts = fencings = acknowledged = 0
+    digest = 0
+    bad: list[SeedOutcome] = []
+    progress = Progress(len(seeds), "seeds")
+    for outcome in outcomes(run, seeds, chosen.jobs, share=1):
+        faults.update({kind: outcome.faults[kind] for kind in outcome.plan.kinds})  # those that never came, too
+        engines[outcome.plan.engine] += 1
+        sizes.add(outcome.plan.size)
+        virtual += int(outcome.virtual_s)
+        steps += outcome.steps
+        starts += outcome.starts
+        fencings += outcome.fencings
+        acknowledged += outcome.acknowledged
+        digest = digest_with(digest, outcome.seed, outcome.digest)
+        if outcome.violation:
+            bad.append(outcome)
+            tell(outcome, chosen.lines if len(bad) <= 3 else 0, chosen.again)
+        progress.step(f"{len(bad)} violations")
+    wall = time.monotonic() - began
+    on = ", ".join(f"{count} on {name}" for name, count in sorted(engines.items()))
+    print(f"{len(seeds)} seeds of {', '.join(map(str, sorted(sizes)))} nodes ({on}): {len(bad)} violations")
+    print(
+        f"virtual time {virtual / 3600:.1f} h in {wall:.0f} s of real time ({virtual / max(wall, 0.001):.0f} times as fast), {steps} steps"
+    )
+    print(
+        f"starts {starts}, fencings {fencings}, acknowledged changes {acknowledged}, digest of all traces {digest:08x}"
+    )
+    print("faults: " + ", ".join(f"{kind} {faults[kind]}" for kind in sorted(faults)))
+    if bad:
+        print("seeds with violations: " + " ".join(str(outcome.seed) for outcome in bad))
+    return 1 if bad else 0

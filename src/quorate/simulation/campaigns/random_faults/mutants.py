@@ -1,0 +1,337 @@
+"""Planted bugs: what the simulator must catch, or it proves nothing.
+
+Each mutant replaces a function of the core for the time of a run. The core itself has no hooks for them.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Iterator
+from typing import Any
+from unittest import mock
+
+import msgspec
+
+from quorate.core import events as ev
+from quorate.core.quorum import conditions
+from quorate.core.quorum import rights as quorum
+from quorate.core.quorum.conditions import Presence
+from quorate.core.replication import apply as apply_module
+from quorate.core.replication import establish as establish_module
+from quorate.core.replication import establish as plan_module
+from quorate.core.replication import machine as log
+from quorate.core.replication import saving
+from quorate.model import entries
+from quorate.model.cib import status
+from quorate.model.engine import group
+
+
+class Mutant(msgspec.Struct, frozen=True, kw_only=True):
+    """`plant` returns the patches. `sizes`, `kinds` (of faults) and `recipes` (of defences, in turn; else none of them): where
+    it shows soon, if not everywhere. `is_of_promises`: it is hunted in the runs of `--self-fencing`."""
+
+    text: str
+    plant: Callable[[], list[Any]]
+    sizes: tuple[int, ...] = ()
+    kinds: tuple[str, ...] = ()
+    recipes: tuple[str, ...] = ()
+    is_of_promises: bool = False
+
+
+MUTANTS: dict[str, Mutant] = {}
+
+
+def mutant(
+    text: str, sizes: tuple[int, ...] = (), kinds: str = "", recipes: str = "", *, is_of_promises: bool = False
+) -> Callable[[Callable[[], list[Any]]], Callable[[], list[Any]]]:
+    def register(plant: Callable[[], list[Any]]) -> Callable[[], list[Any]]:
+        MUTANTS[plant.__name__.replace("_", "-")] = Mutant(
+            text=text,
+            plant=plant,
+            sizes=sizes or ((2,) if recipes and not is_of_promises else ()),
+            kinds=tuple(kinds.split()),
+            recipes=tuple(recipes.split()),
+            is_of_promises=is_of_promises,
+        )
+        return plant
+
+    return register
+
+
+@contextlib.contextmanager
+def planted(name: str) -> Iterator[None]:
+    with contextlib.ExitStack() as stack:
+        for patch in MUTANTS[name].plant():
+            stack.enter_context(patch)
+        yield
+
+
+@mutant("a lost node counts as settled: its services start elsewhere before it is fenced", kinds="partition")
+def lost_is_settled() -> list[Any]:
+    rows = dict(apply_module._NODE_STATES)
+    rows[Presence.LOST] = (False, "offline", "down", "down")
+    return [
+        mock.patch.object(apply_module, "_NODE_STATES", rows),
+        mock.patch.object(quorum, "blocks_takeover", lambda presence: False),
+        mock.patch.dict(conditions._METHODS, {Presence.LOST: conditions.Method.POWER}),
+    ]
+
+
+@mutant("a fencing that failed counts as done", kinds="partition device-trouble")
+def failed_fencing_counts() -> list[Any]:
+    original = apply_module._fenced
+
+    def fenced(state: Any, entry: entries.FenceResult, rules: Any) -> Any:
+        changes = {name: getattr(entry, name) for name in entry.__struct_fields__} | {"confirmed": not entry.void}
+        return original(state, entries.FenceResult(**changes), rules)
+
+    return [mock.patch.object(apply_module, "_fenced", fenced)]
+
+
+@mutant("a fencing request counts as done when it is made", kinds="partition device-trouble")
+def requested_is_fenced() -> list[Any]:
+    original = apply_module._fence
+
+    def fence(state: Any, entry: entries.FenceRequest) -> Any:
+        outcome = original(state, entry)
+        if not outcome.void and entry.action != "on":
+            apply_module.settle(state, entry.target, Presence.DOWN)
+        return outcome
+
+    return [mock.patch.object(apply_module, "_fence", fence)]
+
+
+@mutant("a device that declared a node off in vain is relied upon the next time", kinds="partition device-lies")
+def liar_trusted() -> list[Any]:
+    from quorate.core.fencing import execution
+    from quorate.core.fencing import machine as fencer
+
+    return [mock.patch.object(place, "doubted_for", lambda state, target: {}) for place in (execution, fencer)]
+
+
+@mutant("both of two nodes shoot at once: nobody is given a head start", sizes=(2,), kinds="partition")
+def no_head_start() -> list[Any]:
+    from quorate.core.fencing import race
+
+    return [mock.patch.object(race, "position", lambda *facts: None)]
+
+
+@mutant("what runs on a node that has left the cluster is forgotten, and started elsewhere", kinds="upgrade")
+def holding_forgotten() -> list[Any]:
+    return [mock.patch.object(apply_module, "held", lambda cib, node: ())]
+
+
+@mutant("quorum off by one: half of the votes less one is enough", sizes=(3, 5), kinds="partition")
+def quorum_off_by_one() -> list[Any]:
+    return [mock.patch.object(quorum.Electorate, "majority", property(lambda self: self.expected // 2))]
+
+
+@mutant("every partition is quorate", sizes=(3, 5), kinds="partition")
+def always_quorate() -> list[Any]:
+    return [mock.patch.object(quorum, "is_quorate", lambda electorate, known: (True, ""))]
+
+
+@mutant("two nodes: a lone node that boots does not wait for its peer", sizes=(2,), kinds="cold-start-parted")
+def no_wait_for_all() -> list[Any]:
+    original = quorum.is_quorate
+
+    def is_quorate(electorate: Any, known: Any) -> Any:
+        return original(electorate, msgspec.structs.replace(known, seen_all=True))
+
+    return [mock.patch.object(quorum, "is_quorate", is_quorate)]
+
+
+@mutant("acknowledged before it is on the disk (persist after send)", kinds="upheaval")
+def persist_after_send() -> list[Any]:
+    return [mock.patch.object(saving.DiskWrites, "durable", lambda self, index: index)]
+
+
+@mutant("committed when delivered, without acknowledgements", kinds="partition")
+def commit_without_acks() -> list[Any]:
+    return [mock.patch.object(log.Replication, "_may_commit", lambda self, slot: True)]
+
+
+@mutant("one acknowledgement commits", kinds="partition")
+def one_ack_commits() -> list[Any]:
+    def may_commit(self: Any, slot: Any) -> bool:
+        return bool(self._commits.having(slot, self._synced))
+
+    return [mock.patch.object(log.Replication, "_may_commit", may_commit)]
+
+
+@mutant("all epochs come one by one, and the highest that was promised wins a merge", kinds="partition")
+def promise_is_lineage() -> list[Any]:
+    def rank(hello: entries.Hello) -> tuple[Any, ...]:
+        return (hello.promised, hello.cib_version, hello.synced, -hello.node_id)
+
+    return [mock.patch.object(plan_module, "MAJORITY_STEP", 1), mock.patch.object(plan_module, "rank", rank)]
+
+
+@mutant("the configuration of the lowest node wins a merge", kinds="partition")
+def lowest_node_wins() -> list[Any]:
+    return [mock.patch.object(plan_module, "rank", lambda hello: (-hello.node_id,))]
+
+
+@mutant("a rebooted node's old history is believed", kinds="power-cut blackout")
+def history_believed() -> list[Any]:
+    return [mock.patch.object(status, "erase_node", lambda cib, name: False)]
+
+
+@mutant("each node applies a failure's count by itself, the odd ones not at all", kinds="standby")
+def replicas_diverge() -> list[Any]:
+    original = log.Replication._apply
+
+    def apply(self: Any, sender: int, entry: Any, *, mine: bool) -> None:
+        if isinstance(entry, entries.AttributeUpdate | entries.HistoryCleared) and self.identity.node_id % 2:
+            entry = entries.Noted(request="", rc=0, message="")
+        if isinstance(entry, entries.Change) and self.identity.node_id % 2 and self.state.position.index == 2:
+            entry = entries.Noted(request="", rc=0, message="")
+        original(self, sender, entry, mine=mine)
+
+    return [mock.patch.object(log.Replication, "_apply", apply)]
+
+
+@mutant("each member takes itself for the DC", kinds="standby partition")
+def everybody_is_dc() -> list[Any]:
+    original = log.Replication._maybe_dc
+
+    def maybe_dc(self: Any) -> None:
+        original(self)
+        if self.dc is not None and self.identity.node in self._synced:
+            self.dc = self.identity.node
+
+    return [mock.patch.object(log.Replication, "_maybe_dc", maybe_dc)]
+
+
+@mutant("a position goes back: the lineage is not recorded", kinds="upheaval")
+def lineage_forgotten() -> list[Any]:
+    def maybe_lineage(self: Any) -> None:
+        if self.view is not None and self._synced:
+            self.lineage_reached = True
+
+    return [mock.patch.object(log.Replication, "_maybe_lineage", maybe_lineage)]
+
+
+@mutant("an agent that was ended by its timeout counts as having done it", kinds="agent-trouble standby")
+def timeout_is_success() -> list[Any]:
+    from quorate.core.executor import Executor
+
+    original = Executor.handle
+
+    def handle(self: Any, event: Any, moment: Any) -> Any:
+        if isinstance(event, ev.AgentExited) and event.timed_out:
+            event = ev.AgentExited(key=event.key, rc=0, started_at=event.started_at)
+        return original(self, event, moment)
+
+    return [mock.patch.object(Executor, "handle", handle)]
+
+
+@mutant("an action runs when it is delivered, before it is committed", kinds="partition")
+def run_when_delivered() -> list[Any]:
+    from quorate.core.executor import Executor
+
+    original = Executor.handle
+
+    def handle(self: Any, event: Any, moment: Any) -> Any:
+        out = list(original(self, event, moment))
+        if isinstance(event, ev.Applied) and isinstance(event.entry, (entries.ActionRequest, entries.ActionCancel)):
+            out += original(self, ev.Committed(entry=event.entry, view_index=event.view_index, mine=event.mine), moment)
+        return out
+
+    return [mock.patch.object(Executor, "handle", handle)]
+
+
+@mutant(
+    "the fencer does not ask for its right again, and a lone node fences the majority", sizes=(3, 5), kinds="partition"
+)
+def fence_without_right() -> list[Any]:
+    original = quorum.rights
+
+    def rights(electorate: Any, known: Any) -> ev.Rights:
+        granted = original(electorate, known)
+        return msgspec.structs.replace(
+            granted, fence=known.synced, take_over=known.synced and granted.take_over, quorate=known.synced
+        )
+
+    from quorate.core.manager import situation
+
+    return [mock.patch.object(situation, "rights", rights)]
+
+
+@mutant("a manager that is gone is taken for lost at once, without its grace", kinds="kill-manager stop-process")
+def no_grace() -> list[Any]:
+    original = establish_module._miss
+
+    def miss(state: Any, name: str, view: group.View, rules: int) -> None:
+        original(state, name, view, rules)
+        record = state.nodes[name]
+        if record.presence is Presence.GRACED:
+            record.presence = Presence.DOWN
+            apply_module.write_node_state(state, name)
+
+    return [mock.patch.object(establish_module, "_miss", miss)]
+
+
+@mutant(
+    "a node whose engine alone has ended is fenced at once, though its machine answers", sizes=(3,), kinds="kill-engine"
+)
+def engine_not_awaited() -> list[Any]:
+    from quorate.core.manager.engine_restarts import EngineRestarts
+
+    return [mock.patch.object(EngineRestarts, "sign", lambda self, node, now: None)]
+
+
+@mutant("what the members of the former view acknowledged counts in the next one", kinds="upheaval")
+def stale_view_accepted() -> list[Any]:
+    """The bug needs more than a late message.
+
+    Each sender's messages keep their order, so those of a former view come before its hello, and nothing is heard from a member before its
+    hello.
+    """
+    original = log.Replication._abandon_view
+
+    def abandon(self: Any) -> None:
+        received, durable = self._commits.received, self._commits.durable
+        original(self)
+        self._commits.received, self._commits.durable = received, durable
+
+    return [mock.patch.object(log.Replication, "_abandon_view", abandon)]
+
+
+@mutant("a fencing stays owed whatever came of it", kinds="power-cut")
+def debt_never_paid() -> list[Any]:
+    original = apply_module._fenced
+
+    def fenced(state: Any, entry: entries.FenceResult, rules: Any) -> Any:
+        outcome = original(state, entry, rules)
+        fence = state.fences.get(entry.id)
+        if fence is not None:
+            fence.result = None
+        return outcome
+
+    return [
+        mock.patch.object(apply_module, "_fenced", fenced),
+        mock.patch.object(establish_module, "_settle_fences", lambda state, hello, carried_out, rules: None),
+    ]
+
+
+@mutant("a member does not wait for the source's state and goes on with its own", kinds="partition power-cut")
+def snapshot_skipped() -> list[Any]:
+    original = plan_module.make_plan
+
+    def make_plan(*given: Any) -> Any:
+        return msgspec.structs.replace(original(*given), needs=())
+
+    return [mock.patch.object(log, "make_plan", make_plan)]
+
+
+@mutant("a restarted manager leaves the agents of the former one in action", kinds="restart-in-action")
+def orphans_live() -> list[Any]:
+    from quorate.simulation.node import SimulatedNode
+
+    return [mock.patch.object(SimulatedNode, "ends_orphans", False)]
+
+
+@mutant("the journal holds changes that are refused when it is read again, and ends there", kinds="blackout")
+def journal_of_requests() -> list[Any]:
+    return [mock.patch.object(entries.Change, "repeats_itself", True)]

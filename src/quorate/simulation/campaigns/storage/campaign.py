@@ -1,0 +1,35 @@
+"""Many pairs of controllers: `quorate simulate --storage`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from quorate.simulation.campaigns.runner import Bug, Totals, asked_for, counted, planted, print_violation, run_campaign
+
+from .mutants import BUGS
+from .run import Pair, StorageOutcome
+from .scenarios import ACTS
+
+DESCRIPTION = "Two controllers that serve one volume, in virtual time: takeovers, and a fault at any step of them."
+
+
+def run_seed(seed: int, kinds: tuple[str, ...] = (), bug: Bug | None = None) -> StorageOutcome:
+    with planted(bug):
+        return Pair(seed, kinds).run(ACTS)
+
+
+def main(arguments: Sequence[str]) -> int:
+    options, kinds = asked_for(arguments, "--storage", DESCRIPTION, ACTS, BUGS)
+    return run_campaign(options, kinds, BUGS, run_seed, _told)
+
+
+def _told(found: Iterable[StorageOutcome], lines: int, chosen: str) -> int:
+    totals, writes = Totals(), 0
+    for outcome in found:
+        writes += outcome.writes
+        is_first = totals.add(outcome)
+        if outcome.violation:
+            print_violation(outcome, lines if is_first else 0, f"--storage{chosen}")
+    print(f"{totals.headline()}, {writes} writes, digest {totals.digest:08x}")
+    print(f"acts: {counted(totals.acts)}")
+    return 1 if totals.bad_seeds else 0

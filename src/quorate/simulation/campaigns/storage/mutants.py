@@ -1,0 +1,94 @@
+"""Planted bugs in the fronts: each must be caught."""
+
+from __future__ import annotations
+
+import functools
+from typing import Any
+from unittest import mock
+
+import msgspec
+
+from quorate.core.volume_export import machine, steps
+from quorate.core.volume_export.interface import CloseSessions, Facts
+from quorate.core.volume_export.machine import Front
+from quorate.model.ids import SECOND
+from quorate.simulation.campaigns.runner import Bug, register
+
+from .controller import Controller
+
+BUGS: dict[str, Bug] = {}
+bug = functools.partial(register, BUGS)
+
+
+@bug("what waited is sent on although a client was lost meanwhile", "long-hold")
+def sent_on_late() -> list[Any]:
+    return [mock.patch.object(Controller, "has_lost_client", lambda self: False)]
+
+
+@bug("requests wait until somebody says what to do", "move between")
+def hold_without_end() -> list[Any]:
+    return [mock.patch.object(Front, "_watch_hold", lambda self, now, is_seen: None)]
+
+
+@bug("a front that was remote waits for a move that was called off", "called-off")
+def nobody_says() -> list[Any]:
+    return [mock.patch.object(machine, "RETURN_NS", 3600 * SECOND)]
+
+
+@bug("a node that stood still goes on as if nothing had happened", "still-hold")
+def standstill_unnoticed() -> list[Any]:
+    return [mock.patch.object(Front, "_wake", lambda self, slept_ns, now: None)]
+
+
+@bug("a controller that stood still may go on writing through its peer", "far-path")
+def borrower_trusted() -> list[Any]:
+    original = Front._looked
+
+    def looked(self: Front, event: Any) -> None:
+        original(self, msgspec.structs.replace(event, borrower_silent=False))
+
+    return [mock.patch.object(Front, "_looked", looked)]
+
+
+@bug("the journal answers at once while it has one copy", "mirror")
+def write_back_alone() -> list[Any]:
+    return [mock.patch.object(steps, "COPIES_FOR_WRITE_BACK", 1)]
+
+
+@bug("a keeper that was started again sends on what waits, without knowing for how long it does", "long-hold")
+def queue_trusted() -> list[Any]:
+    original = Front.__init__
+
+    def begin(self: Front, *given: Any, **named: Any) -> None:
+        original(self, *given, **named)
+        self.known.must_close = False
+
+    return [mock.patch.object(Front, "__init__", begin)]
+
+
+@bug("clients are sent away, and what they left is kept", "port between")
+def left_overs_kept() -> list[Any]:
+    original = steps._to_close
+
+    def to_close(facts: Any) -> Any:
+        step = original(facts)
+        return step if isinstance(step, CloseSessions) else None
+
+    closed = property(lambda self: not self.is_open)
+    return [mock.patch.object(steps, "_to_close", to_close), mock.patch.object(Facts, "is_closed", closed)]
+
+
+@bug("a remote front goes on lending", "move")
+def lends_on() -> list[Any]:
+    original = steps._to_remote
+    return [
+        mock.patch.object(steps, "_to_remote", lambda owner, facts, known: original(owner, _unlent(facts), known)),
+        mock.patch.object(steps, "_to_hold", lambda me, owner, facts, known: _hold(me, owner, _unlent(facts), known)),
+    ]
+
+
+_hold = steps._to_hold
+
+
+def _unlent(facts: Any) -> Any:
+    return msgspec.structs.replace(facts, lends=False)

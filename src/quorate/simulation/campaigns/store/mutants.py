@@ -1,0 +1,407 @@
+"""Planted bugs in the store: each must be caught."""
+
+from __future__ import annotations
+
+import functools
+from typing import Any
+from unittest import mock
+
+import msgspec
+
+from quorate.core.store import crew, leases
+from quorate.core.store.disabled import DisabledStore
+from quorate.core.store.effects import Changed, SetMark, StartedAnew
+from quorate.core.store.events import ManagerKnows, StoreLeaves
+from quorate.core.store.leases import Leases
+from quorate.core.store.log import StoreLog
+from quorate.core.store.machine import Mode, Store
+from quorate.core.store.table import KeyTable
+from quorate.model.ids import SECOND
+from quorate.model.store.between import Have, Message
+from quorate.model.store.entries import Crew, Event, Image, Refill, UnbrokenMark, encode
+from quorate.model.store.requests import Claim, Refused, Release
+from quorate.simulation.campaigns.runner import Bug, register
+
+from . import scenarios
+from .manager import Managers
+from .node import InjectedFault
+
+BUGS: dict[str, Bug] = {}
+bug = functools.partial(register, BUGS)
+
+
+@bug("a node that has booted goes on when the other is off", "stays-off power-both")
+def confirmed_is_enough() -> list[Any]:
+    return [mock.patch.object(crew, "may_go_on_alone", lambda disk, crew, *, is_unbroken: disk in crew.disks)]
+
+
+@bug("a node goes on alone before the other is surely off", "cable no-fencing")
+def opens_unsettled() -> list[Any]:
+    def may(self: Store) -> bool:
+        return crew.may_go_on_alone(self.disk, self.log.crew, is_unbroken=self.is_unbroken) and not self.is_aside
+
+    return [mock.patch.object(Store, "_may_go_on", may)]
+
+
+@bug("a change counts when one disk has it", "power cable")
+def one_disk() -> list[Any]:
+    original = Store._saved
+
+    def saved(self: Store, number: int, now: int) -> None:
+        self._theirs = 1 << 60
+        original(self, number, now)
+
+    return [mock.patch.object(Store, "_saved", saved)]
+
+
+@bug("a node that goes on alone keeps the generation", "power stays-off cable")
+def generation_not_raised() -> list[Any]:
+    return [mock.patch.object(crew, "alone", lambda disk, crew: Crew(crew.generation, (disk,)))]
+
+
+@bug(
+    "a node goes on alone while its disk still writes the crew of both: one generation gets two crews", "leave-meeting"
+)
+def overtakes_a_crew() -> list[Any]:
+    original = Store._may_go_on
+
+    def may(self: Store) -> bool:
+        with mock.patch.object(StoreLog, "has_crew_under_way", False):
+            return original(self)
+
+    return [mock.patch.object(Store, "_may_go_on", may)]
+
+
+@bug("a node that steps aside keeps its mark", "leave stays-off cable")
+def left_is_off() -> list[Any]:
+    original = Store._step_aside
+
+    def step_aside(self: Store, why: str, now: int) -> None:
+        mark = UnbrokenMark(boot=self.boot, generation=self.log.crew.generation, met=self._met)
+        original(self, why, now)
+        self._out.append(SetMark(mark))
+
+    return [mock.patch.object(Store, "_step_aside", step_aside)]
+
+
+@bug("the longer log counts, whatever the generation", "short-reign")
+def longest_log_wins() -> list[Any]:
+    return [
+        mock.patch.object(
+            crew, "_rank", lambda hello: (bool(hello.crew.disks), hello.length, hello.crew.generation, hello.node)
+        )
+    ]
+
+
+@bug("a new, empty disk counts as a member", "swapped-disk")
+def empty_disk_counts() -> list[Any]:
+    return [mock.patch.object(crew, "is_whole", lambda hello, other: True)]
+
+
+@bug("that a node has stepped aside counts after they have met again", "leave hang no-fencing")
+def aside_for_ever() -> list[Any]:
+    original = Store._meet
+
+    def meet(self: Store, now: int) -> None:
+        was_gone = self._is_gone
+        original(self, now)
+        self._is_gone |= was_gone
+
+    def told(self: Store, known: ManagerKnows) -> None:
+        self.known = msgspec.structs.replace(known, may_take_over=True)
+
+    return [mock.patch.object(Store, "_meet", meet), mock.patch.object(Store, "_told", told)]
+
+
+@bug("a device that only takes away the disk counts as a power switch", "cable")
+def disk_fence_is_off() -> list[Any]:
+    def fence(self: Managers, by: Any) -> None:
+        if not self._sees(by) and not by.known.is_off:
+            self._tell(by, ManagerKnows(boot=by.known.boot, is_off=True, may_take_over=True))
+
+    return [mock.patch.object(Managers, "_fence", fence)]
+
+
+@bug("a node counts as broken when it has no right to take over for a moment", "cable")
+def broken_by_a_moment_without_rights() -> list[Any]:
+    original = Store._told
+
+    def told(self: Store, known: ManagerKnows) -> None:
+        original(self, known)
+        if not known.may_take_over:
+            self._set_unbroken(False)
+
+    return [mock.patch.object(Store, "_told", told)]
+
+
+@bug("the joiner writes the crew of both before the source has it", "broken-meeting")
+def joiner_first() -> list[Any]:
+    original = Store._joined
+
+    def joined(self: Store) -> None:
+        if self.log.crew.disks != self._pair():
+            hellos = self._hellos[self.node], self._hellos[self.other]
+            self._out.append(self.log.man(crew.both(*hellos, self.log.crew), self.leases._seen_at))
+        original(self)
+
+    return [mock.patch.object(Store, "_joined", joined)]
+
+
+@bug("of two disks with one generation, the one that is not in its crew may be the source", "broken-meeting")
+def outsider_as_source() -> list[Any]:
+    return [
+        mock.patch.object(
+            crew, "_rank", lambda hello: (bool(hello.crew.disks), hello.crew.generation, hello.length, hello.node)
+        )
+    ]
+
+
+@bug("a joiner with the whole state may go on alone, without the crew of both on its disk", "broken-meeting")
+def unbroken_is_enough() -> list[Any]:
+    original = Store._joined
+
+    def joined(self: Store) -> None:
+        self._set_unbroken(True)
+        original(self)
+
+    return [
+        mock.patch.object(Store, "_joined", joined),
+        mock.patch.object(
+            crew, "may_go_on_alone", lambda disk, crew, *, is_unbroken: is_unbroken or crew.disks == (disk,)
+        ),
+    ]
+
+
+@bug("each meeting raises the generation, though the crew was both already", "broken-meeting")
+def raises_each_time() -> list[Any]:
+    original = Store._heard
+
+    def heard(self: Store, message: Message, is_own: bool, now: int) -> None:
+        is_meeting = self.mode is Mode.MEETING and len(self._hellos) == 2 and message.view == self._view
+        generation = max((hello.crew.generation for hello in self._hellos.values()), default=0)
+        if not (is_meeting and isinstance(message, Have) and message.crew == Crew(generation, self._pair())):
+            original(self, message, is_own, now)
+        elif not is_own:
+            self._out.append(self.log.man(Crew(generation + 1, self._pair()), now))
+
+    return [mock.patch.object(Store, "_heard", heard)]
+
+
+@bug("a node that is there with another boot does not count as having been off", "quick-boot")
+def newer_boot_is_not_off() -> list[Any]:
+    original = Store._told
+
+    def told(self: Store, known: ManagerKnows) -> None:
+        self._knows_met = False
+        original(self, known)
+
+    return [mock.patch.object(Store, "_told", told)]
+
+
+@bug("a node that has stepped aside is unbroken again as soon as its disk answers", "hang-cut")
+def hung_process_wakes_unbroken() -> list[Any]:
+    original = Store._saved
+
+    def saved(self: Store, number: int, now: int) -> None:
+        was_aside = self.is_aside
+        original(self, number, now)
+        if was_aside and not self.is_aside:
+            self._set_unbroken(True)
+
+    return [mock.patch.object(Store, "_saved", saved)]
+
+
+@bug("after an error of fsync it counts as done", "disk-error power-both")
+def retries_fsync() -> list[Any]:
+    return [mock.patch.object(Store, "_not_saved", lambda self, event, now: self._saved(event.number, now))]
+
+
+@bug("a change counts as soon as it arrives", "power cable hang")
+def reads_uncommitted() -> list[Any]:
+    original = Store._log
+
+    def log(self: Store, *given: Any) -> None:
+        original(self, *given)
+        self._commit(self.log.length)
+
+    return [mock.patch.object(Store, "_log", log)]
+
+
+@bug("a lease ends although it was renewed", "flap")
+def ends_renewed_lease() -> list[Any]:
+    return [mock.patch.object(Leases, "renew", lambda self, number: self.counted.get(number))]
+
+
+@bug("leases are counted by a clock that somebody sets", "flap")
+def lease_by_wall_clock() -> list[Any]:
+    original = Leases.pass_time
+
+    def pass_time(self: Leases, now: int) -> None:
+        original(self, now + 3600 * SECOND * (now > 20 * SECOND))
+
+    return [mock.patch.object(Leases, "pass_time", pass_time), mock.patch.object(leases, "STEP_NS_MAX", 10**18)]
+
+
+@bug("a node that has stepped aside renews leases", "hang")
+def renews_when_aside() -> list[Any]:
+    renewable = property(lambda self: True)
+    closed = property(lambda self: "")
+    return [mock.patch.object(Store, "is_renewable", renewable), mock.patch.object(Store, "closed", closed)]
+
+
+@bug("who follows the changes is not told that the values are another node's", "hang")
+def watch_skips_snapshot() -> list[Any]:
+    original = Store._adopted
+
+    def adopted(self: Store, *given: Any) -> None:
+        original(self, *given)
+        self._out = [effect for effect in self._out if not isinstance(effect, StartedAnew)]
+
+    return [mock.patch.object(Store, "_adopted", adopted)]
+
+
+@bug("who follows the changes hears of one before it counts", "short-reign")
+def watch_before_commit() -> list[Any]:
+    handle, log = Store.handle, Store._log
+
+    class Early(Changed, frozen=True):
+        pass
+
+    def logged(self: Store, *given: Any) -> None:
+        log(self, *given)
+        table = KeyTable(self.log.image())
+        events = [table.apply(entry)[1] for entry in self.log.uncommitted()][-1]
+        if events:
+            self._out.append(Early(tuple(events)))
+
+    def handled(self: Store, event: Any, now: int) -> list[Any]:
+        """Handles an event without a word of gaps between changes. Only a change that never counts shall show."""
+        effects = [effect for effect in handle(self, event, now) if type(effect) is not Changed]
+        return [
+            each for effect in effects for each in ((StartedAnew(), effect) if isinstance(effect, Early) else (effect,))
+        ]
+
+    return [mock.patch.object(Store, "_log", logged), mock.patch.object(Store, "handle", handled)]
+
+
+@bug("the claims of a node that has left are free at once if it had stepped aside long before", "hang-leave")
+def frees_too_soon() -> list[Any]:
+    original = Store._told
+
+    def told(self: Store, known: ManagerKnows) -> None:
+        original(self, known)
+        self._left_since = self._aside_since
+
+    return [mock.patch.object(Store, "_told", told)]
+
+
+@bug("a change is accepted while the other joins", "process flap power")
+def accepts_change_while_joining() -> list[Any]:
+    original = Store._go_on
+
+    def go_on(self: Store, now: int) -> None:
+        original(self, now)
+        if self.mode is Mode.MEETING and len(self._hellos) == 2 and self.is_unbroken:
+            while self.clients.waiting:
+                each = self.clients.waiting.popleft()
+                self._log(each, encode(each.entry), now)
+                self._commit(self.log.length)
+
+    return [mock.patch.object(Store, "_go_on", go_on)]
+
+
+@bug("a person starts the disk whose values were given up, and it is alone", "found-disk")
+def given_up_disk_alone() -> list[Any]:
+    def comes_back(pair: Any, given_up: Any) -> None:
+        pair.checks.barred.clear()
+        given_up.peer.power_off()
+        given_up.switch_on()
+        pair.manager.confirmed(given_up)
+
+    return [mock.patch.object(scenarios, "comes_back", comes_back)]
+
+
+@bug("an accepted loss raises the generation by one, and not to the time", "found-disk")
+def accept_loss_adds_one() -> list[Any]:
+    original = StoreLog.join
+
+    def join(self: StoreLog, image: Image, now: int) -> Any:
+        if image.accepted == image.crew.generation != self.accepted:
+            generation = self.crew.generation + 1
+            image = msgspec.structs.replace(image, crew=Crew(generation, image.crew.disks), accepted=generation)
+        return original(self, image, now)
+
+    return [mock.patch.object(StoreLog, "join", join)]
+
+
+@bug("each part of a restore counts at once", "restore")
+def restores_in_parts() -> list[Any]:
+    original = KeyTable._refill
+
+    def refill(self: KeyTable, part: Refill, events: list[Event]) -> str:
+        return original(self, msgspec.structs.replace(part, place=0, is_last=True), events)
+
+    return [mock.patch.object(KeyTable, "_refill", refill)]
+
+
+@bug("a node that leaves the store does not wait until the other one goes on", "leave-store")
+def leaves_at_once() -> list[Any]:
+    original = Store._step_aside
+
+    def step_aside(self: Store, *given: Any) -> None:
+        original(self, *given)
+        self.is_released = self.is_aside
+
+    return [mock.patch.object(Store, "_step_aside", step_aside)]
+
+
+@bug("a node that wants to leave while it is alone has forgotten it when the other one comes back", "leave-alone")
+def forgets_to_leave() -> list[Any]:
+    original = Store.handle
+
+    def handle(self: Store, event: Any, now: int) -> list[Any]:
+        return [] if isinstance(event, StoreLeaves) and self.mode is Mode.ALONE else original(self, event, now)
+
+    return [mock.patch.object(Store, "handle", handle)]
+
+
+@bug("the end of a lease is forgotten when the disk is in trouble", "hang-alone")
+def forgets_an_end() -> list[Any]:
+    original = Store._go_on
+
+    def go_on(self: Store, now: int) -> None:
+        if self.is_open and self.why_not():
+            for number in self.leases.due():
+                self.leases.ends(number)
+        original(self, now)
+
+    return [mock.patch.object(Store, "_go_on", go_on)]
+
+
+@bug("a person can give up the values of a node that is just joining", "late-word")
+def accepts_loss_while_joining() -> list[Any]:
+    return [mock.patch.object(Store, "why_no_loss", lambda self: "is-open" if self.is_open else "")]
+
+
+@bug("a replica skips an entry that it has failed to apply", "exception")
+def skips_a_failed_entry() -> list[Any]:
+    original = StoreLog.commit
+
+    def commit(self: StoreLog) -> Any:
+        entry = next(iter(self.uncommitted()))
+        try:
+            return original(self)
+        except InjectedFault:
+            return entry, Refused(code="full"), []
+
+    return [mock.patch.object(StoreLog, "commit", commit)]
+
+
+@bug("a disabled store releases a claim while its job still runs", "exception")
+def releases_before_the_job_stops() -> list[Any]:
+    original = DisabledStore._on_request
+
+    def on_request(self: DisabledStore, number: int, request: Any, now: int) -> Any:
+        return original(self, number, Release(request.name) if isinstance(request, Claim) else request, now)
+
+    return [mock.patch.object(DisabledStore, "_on_request", on_request)]

@@ -1,0 +1,133 @@
+"""Mutants of the rules for events and for what survives a stop. `quorate simulate --services` has to catch each."""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Collection, Sequence
+from typing import Any
+from unittest import mock
+
+from quorate.core import effects as fx
+from quorate.core import events as ev
+from quorate.core import leftovers
+from quorate.core.executor import gaps
+from quorate.core.executor.gaps import Gaps
+from quorate.core.leftovers import ServiceProcess
+from quorate.core.manager import Manager
+from quorate.model.cib import recovery
+from quorate.model.entries import ActionRequest
+from quorate.simulation.campaigns.runner import Bug, register
+
+BUGS: dict[str, Bug] = {}
+bug = functools.partial(register, BUGS)
+
+
+@bug("the first bad answer after an event counts", "restart")
+def nothing_held() -> list[Any]:
+    return [mock.patch.object(Gaps, "holds", lambda *_: False)]
+
+
+@bug("earlier failures are not counted towards the threshold", "restart")
+def failcount_ignored() -> list[Any]:
+    return [mock.patch.object(recovery, "_count_failures", lambda *_: 0)]
+
+
+@bug("a crash is taken for an intended gap", "crash")
+def crash_held() -> list[Any]:
+    original = Gaps.open
+
+    def open_gap(self: Gaps, event: ev.ServiceNews, *rest: Any) -> None:
+        original(self, ev.ServiceNews(about=event.about, name=event.name), *rest)
+
+    return [mock.patch.object(Gaps, "open", open_gap)]
+
+
+@bug("nobody waits for a supervisor that has a new child", "slow-recovery")
+def recovery_ignored() -> list[Any]:
+    original = Gaps._find_end_of_hold
+    return [mock.patch.object(Gaps, "_find_end_of_hold", lambda *given: original(*given[:4], False))]  # type: ignore[call-arg]
+
+
+@bug("the agent of a promoted instance is asked during the gap", "primary-restart")
+def primary_asked() -> list[Any]:
+    return [mock.patch.object(Gaps, "may_ask", lambda *_: True)]
+
+
+@bug("a stop that meets the gap fails at once", "remount")
+def stop_not_retried() -> list[Any]:
+    return [_skip_retries("stop")]
+
+
+@bug("a start that meets the gap fails at once", "interface-restart")
+def start_not_retried() -> list[Any]:
+    return [_skip_retries("start")]
+
+
+def _skip_retries(operation: str) -> Any:
+    original = Gaps.retries
+
+    def retries(self: Gaps, request: ActionRequest, *rest: Any) -> bool:
+        return request.operation != operation and original(self, request, *rest)
+
+    return mock.patch.object(Gaps, "retries", retries)
+
+
+@bug("a start that fails in a long gap bans all nodes", "interface-restart")
+def all_nodes_banned() -> list[Any]:
+    return [mock.patch.object(gaps, "_OCF_NOT_CONFIGURED", -1)]
+
+
+@bug("the ban of a start that failed in a gap stays", "crash-and-failed-start")
+def ban_stays() -> list[Any]:
+    return [mock.patch.object(Gaps, "lift_ban", lambda *_: None)]
+
+
+@bug("the node is not probed after the service has left it", "restart")
+def no_probe() -> list[Any]:
+    return [mock.patch.object(Gaps, "find_probed", lambda *_: None)]
+
+
+@bug("the stop removes a mount that has come back, unseen", "remount")
+def no_last_probe() -> list[Any]:
+    return [mock.patch.object(Gaps, "take_last_probe", lambda *_: None)]
+
+
+@bug("a failure stays although the monitor has found the mount again", "remount")
+def failure_not_refuted() -> list[Any]:
+    return [mock.patch.object(Gaps, "refutes_failure", lambda *_: False)]
+
+
+@bug("a stop kills only what a dead main process has left", "lost-pid-file slow-recovery")
+def living_main_spared() -> list[Any]:
+    return [mock.patch.object(leftovers, "_own_mains", lambda *_, **__: [])]
+
+
+@bug("a stop leaves the child of a wrapper script", "move")
+def orphan_spared() -> list[Any]:
+    return [mock.patch.object(leftovers, "_is_orphan_of", lambda *_: False)]
+
+
+@bug("a stop kills whatever runs the same interpreter", "move")
+def interpreter_killed() -> list[Any]:
+    original = leftovers.service_pids
+
+    def service_pids(processes: Sequence[ServiceProcess], own_programs: Collection[str] = ()) -> frozenset[int]:
+        programs = {process.program for process in processes if process.has_exited}
+        return original(processes, own_programs) | {
+            each.pid for each in processes if each.program in programs and not each.has_exited
+        }
+
+    return [mock.patch.object(leftovers, "service_pids", service_pids)]
+
+
+@bug("a node with a full disk stops its services", "failing-writes")
+def failed_write_stops() -> list[Any]:
+    original = Manager.handle
+
+    def handle(self: Manager, event: ev.Outer, now: int) -> list[fx.Effect]:
+        effects = original(self, event, now)
+        if isinstance(event, ev.Saved) and event.shortage:
+            effects = [*effects, *self.executor.stop_all(now)]
+        return effects
+
+    return [mock.patch.object(Manager, "handle", handle)]

@@ -1,0 +1,227 @@
+"""Plays one seed twice, with events and with polling only, and compares how the two end."""
+
+from __future__ import annotations
+
+import enum
+from collections import Counter
+
+import msgspec
+
+from quorate.core import effects as fx
+from quorate.core.scheduler import unpack
+from quorate.model.cib.clearing import find_failcounts
+from quorate.model.cib.recovery import EVENT_OPTION
+from quorate.model.cib.status import INFINITY
+from quorate.model.entries import HistoryCleared
+from quorate.model.ids import MILLISECOND, SECOND
+from quorate.model.values import parse_score
+from quorate.simulation import idle
+from quorate.simulation.campaigns.daily.configuration import pairs
+from quorate.simulation.observers import Observer
+from quorate.simulation.world import Violation, World, violation_of
+
+from . import disturbances
+from .cluster import WatchedCluster
+from .plan import GAP_ACTS, GROUP, HOME, SERVER, Plan
+
+LOOK_NS = 500 * MILLISECOND
+FORM_NS = 60 * SECOND
+HEAL_NS = 110 * SECOND  # after the gap and one more monitor
+SHORT_GAP_NS = 18 * SECOND  # an address or a mount that is back by then has to stay on its node
+SHORT_RESTART_NS = 58 * SECOND  # the same for a server
+TWICE_NS = 15 * SECOND  # until the cluster has ended a second copy that somebody started by hand
+CRASH_NS = 6 * SECOND  # from a crash until the service is served again
+LATER_NS = 8 * SECOND  # by how much events may be slower than polling
+
+
+class Harm(enum.IntEnum):
+    """The worst that is left at the end. Each is worse than those before it."""
+
+    NONE = 0
+    MOVED = 1
+    BANNED = 2
+    FENCED = 3
+    DOWN = 4
+    TWICE = 5
+
+
+class ServicesOutcome(msgspec.Struct):
+    seed: int
+    virtual_s: float = 0.0
+    digest: int = 0
+    violation: str = ""
+    acts: Counter[str] = msgspec.field(default_factory=Counter)
+    trace: tuple[str, ...] = ()
+
+
+class Play(Observer):
+    """One of the two plays. `outage_ns` is the time from the disturbance until the service was first served again."""
+
+    def __init__(self, seed: int, plan: Plan, *, has_events: bool) -> None:
+        self.plan, self.has_events = plan, has_events
+        self.world = World(seed)
+        self.cluster = WatchedCluster(self.world, plan)
+        self.cluster.observers.append(self)
+        self.harm = Harm.NONE
+        self.outage_ns: int | None = None
+        self._began: int | None = None
+        self._was_fenced = False
+        self._twice_since: int | None = None
+
+    def run(self) -> None:
+        plan, cluster = self.plan, self.cluster
+        node = self._prepare()
+        self._began = self.world.now
+        self.world.note("act", f"{plan.act} on {node}, {'with events' if self.has_events else 'polling only'}: {plan}")
+        if plan.full_ns:
+            disturbances.fail_writes(cluster, node)
+        disturbances.DISTURBANCES[plan.act](cluster, node)
+        end = self._began + max(plan.gap_ns, plan.full_ns) + plan.interval_s * SECOND + HEAL_NS
+        while self.world.now < end:
+            self.world.run_until(self.world.now + LOOK_NS)
+            self._check_owners()
+            if self.outage_ns is None and self._find_server() is not None:
+                self.outage_ns = self.world.now - self._began
+        self.harm = self._find_harm(node)
+
+    def _prepare(self) -> str:
+        """Bring both plays to the same moment, and return the node that serves then."""
+        cluster = self.cluster
+        for number, node in enumerate(cluster.nodes.values()):
+            self.world.after(number * MILLISECOND, node.boot)
+        self._await_service()
+        if self.plan.has_failed_before and not self.plan.on_fail:
+            disturbances.crash(cluster, HOME)
+            self._await_service()
+        defaults = pairs("rsc", "meta_attributes", {EVENT_OPTION: str(self.has_events).lower()})
+        disturbances.change_cib(cluster, HOME, "rsc_defaults", f"<rsc_defaults>{defaults}</rsc_defaults>")
+        self.world.run_until(
+            self.world.now + 16 * SECOND + self.plan.phase_ns
+        )  # late events of the first crash are over
+        return self._await_service()
+
+    def _await_service(self) -> str:
+        end = self.world.now + FORM_NS + self.plan.interval_s * SECOND
+        while (node := self._find_server()) is None or idle.busy(self.cluster):
+            if self.world.now > end:
+                raise Violation("no-start", "the service does not come up")
+            self.world.run_until(self.world.now + LOOK_NS)
+        return node
+
+    def _list_owners(self, resource: str) -> list[str]:
+        nodes = self.cluster.nodes
+        owners = self.cluster.owners(resource)
+        return [
+            name for name in owners if not self.plan.is_promotable or nodes[name].machine.services[resource].is_promoted
+        ]
+
+    def _find_server(self) -> str | None:
+        """Return the node on which all parts of the service work."""
+        for node in self._list_owners(SERVER):
+            services, server = self.cluster.nodes[node].machine.services, self.cluster.servers.get(node)
+            has_all = self.plan.is_promotable or all(resource in services for resource in GROUP)
+            if has_all and server is not None and server.is_visible and services[SERVER].is_whole:
+                return node
+        return None
+
+    def _find_harm(self, former: str) -> Harm:
+        node = self._find_server()
+        if any(len(self._list_owners(resource)) > 1 for resource in GROUP):
+            return Harm.TWICE
+        if node is None:
+            return Harm.DOWN
+        if self._was_fenced:
+            return Harm.FENCED
+        if self._is_banned(former):
+            return Harm.BANNED
+        return Harm.NONE if node == former else Harm.MOVED
+
+    def _is_banned(self, node: str) -> bool:
+        dc = idle.dc_of(self.cluster)
+        assert dc is not None
+        cib = dc.state.cib
+        for resource in GROUP:
+            counts = find_failcounts(cib, HistoryCleared(request="", node=node, resource=resource))
+            total = sum(
+                parse_score(pair.get("value")) or 0 for pair in counts if pair.get("name", "").startswith("fail-count")
+            )
+            if total >= (self.plan.threshold or INFINITY):
+                return True
+        return any(
+            known.name == node and known.standby for known in unpack(cib.root, self.cluster.nodes[node].wall).nodes
+        )
+
+    def lost_power(self, node: str) -> None:
+        self._was_fenced = True
+
+    def begins(self, node: str, effect: fx.RunAgent) -> None:
+        if self.plan.act == "failing-writes" and self._began is not None and effect.operation != "monitor":
+            raise Violation(
+                "write-harmed", f"only writes have failed, and {node} runs {effect.operation} of {effect.resource}"
+            )
+
+    def _check_owners(self) -> None:
+        """Only somebody outside the cluster may make a second owner, and a node that has had an event has to find it."""
+        twice = next((resource for resource in GROUP if len(self._list_owners(resource)) > 1), None)
+        if twice is None:
+            self._twice_since = None
+            return
+        if self.plan.act not in GAP_ACTS:
+            raise Violation("two-owners", f"{twice} runs on {' and '.join(self._list_owners(twice))}")
+        self._twice_since = self._twice_since or self.world.now
+        must_find = (
+            self.has_events and self.plan.has_prompt_events and self.plan.has_reserve and self.plan.on_fail != "block"
+        )
+        if must_find and self.world.now - self._twice_since > TWICE_NS:
+            raise Violation("twice-unnoticed", f"{twice} keeps running on {' and '.join(self._list_owners(twice))}")
+
+
+def compare(plan: Plan, events: Play, polling: Play) -> None:
+    """Raise `Violation` if the play with events has ended worse than the one without."""
+    short_ns = SHORT_RESTART_NS if plan.act in ("restart", "upgrade") else SHORT_GAP_NS
+    is_known_stop = plan.act in ("restart", "upgrade") and plan.knows_exits
+    may_move = (
+        plan.gap_ns > short_ns and not (plan.is_promotable or is_known_stop) or plan.act == "crash-and-failed-start"
+    )
+    allowed = (
+        Harm.FENCED if not plan.has_reserve else Harm.MOVED if may_move else Harm.NONE
+    )  # a node that cannot store must leave
+    if events.harm > max(polling.harm, allowed):
+        raise Violation(
+            "worse-than-polling", f"with events the end is {events.harm.name}, with polling {polling.harm.name}"
+        )
+    if plan.act == "failing-writes" and events.harm:
+        raise Violation("write-harmed", f"only writes have failed, and the end is {events.harm.name}")
+    if not plan.has_reserve or events.outage_ns is None:
+        return
+    if (
+        polling.outage_ns is not None
+        and polling.harm <= events.harm
+        and events.outage_ns > polling.outage_ns + LATER_NS
+    ):
+        raise Violation(
+            "later-than-polling",
+            f"served after {events.outage_ns / SECOND} s, with polling {polling.outage_ns / SECOND} s",
+        )
+    is_plain_crash = plan.act.startswith("crash") and plan.knows_exits and plan.has_prompt_events and not plan.on_fail
+    if is_plain_crash and events.outage_ns > CRASH_NS:
+        raise Violation(
+            "crash-awaited", f"the server has crashed, and is served again only after {events.outage_ns / SECOND} s"
+        )
+
+
+def play_both(seed: int, plan: Plan) -> ServicesOutcome:
+    outcome = ServicesOutcome(seed=seed, acts=Counter([plan.act, *(["with failing writes"] if plan.full_ns else [])]))
+    polling, events = Play(seed, plan, has_events=False), Play(seed, plan, has_events=True)
+    shown = polling
+    try:
+        polling.run()
+        shown = events
+        events.run()
+        compare(plan, events, polling)
+        outcome.acts["better than polling"] += events.harm < polling.harm
+    except Exception as error:
+        outcome.violation, outcome.trace = violation_of(error), tuple(shown.world.trace)
+    outcome.virtual_s = (polling.world.now + events.world.now) / SECOND
+    outcome.digest = polling.world.digest ^ events.world.digest
+    return outcome

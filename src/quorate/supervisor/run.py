@@ -1,0 +1,164 @@
+"""`quorate run`: looks whether the node can run here, then guards its processes (`supervisor`).
+
+Exit codes: 0 left, 70 the manager failed again and again, 75 the node had to go down, 78 the configuration.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import importlib
+import os
+import time
+from pathlib import Path
+
+import click
+
+from quorate.host import clock, kept_settings, keys, last_exit, places, realtime, run_reserve, state_format
+from quorate.host.engine import corosync_process
+from quorate.host.engine.adapters import LinkError
+from quorate.host.engine.process import cannot_start
+from quorate.host.log import Log
+from quorate.model import settings
+from quorate.model.files import authkey
+from quorate.model.ids import SECOND
+
+from . import engine_switch, preloading
+from .children import Renewal, children_of, names
+from .first_link import wait_for_first_link
+from .handover import Handover
+from .listeners import Listeners
+from .notify import Notifier
+from .succession import Succession
+from .supervisor import EXIT_CONFIGURATION, EXIT_LEFT, Supervisor
+
+_ENDING_NS = 3 * SECOND  # for a former supervisor
+
+
+class _RunsAlready(places.PlaceError):
+    """Another supervisor holds the run directory."""
+
+
+def _warn_newcomer(chosen: settings.Settings, log: Log) -> None:
+    """Log what is not safe yet, at the first start of a node. Later it is the doctor's to say, and the status carries banners."""
+    doctor = importlib.import_module("quorate.core.doctor")  # a large part of the core, needed once in a node's life
+    for finding in doctor.examine(doctor.Facts(settings=chosen)).findings:
+        if finding.severity >= doctor.Severity.UNSAFE:
+            log.write("warning", "not-safe-yet", {"what": finding.what, "remedy": finding.remedy})
+
+
+def _lock(descriptor: int) -> bool:
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return False
+    return True
+
+
+def _hold(where: places.Places) -> int:
+    """One supervisor for a run directory; one that is just ending is waited for. Returns the descriptor that holds the lock."""
+    descriptor = os.open(where.run / "supervisor.lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+    until = clock.now() + _ENDING_NS
+    while not (is_held := _lock(descriptor)) and clock.now() < until:
+        time.sleep(0.02)
+    if not is_held:
+        holder = os.pread(descriptor, 32, 0).decode(errors="replace").strip() or "unknown"
+        os.close(descriptor)
+        raise _RunsAlready(
+            f"{where.run}: quorate runs here already (process {holder}); stop it first, or choose another run_dir"
+        ) from None
+    os.ftruncate(descriptor, 0)
+    run_reserve.with_room(where.run / "supervisor.lock", lambda: os.pwrite(descriptor, f"{os.getpid()}\n".encode(), 0))
+    return descriptor
+
+
+def _check_keys(path: Path) -> None:
+    """Check the key file in a process of its own: what is forked from this one, the console without rights among them, finds no key in its
+    memory. Raises AuthKeyError."""
+    reader, writer = os.pipe()
+    process = os.fork()
+    if process == 0:
+        problem = "the key file could not be read"
+        try:
+            keys.load_keys(path)
+            problem = ""
+        except authkey.AuthKeyError as error:
+            problem = str(error)
+        finally:
+            os.write(writer, problem.encode())
+            os._exit(0)
+    os.close(writer)
+    with os.fdopen(reader, "rb") as answer:
+        problem = answer.read().decode(errors="replace")
+    os.waitpid(process, 0)
+    if problem:
+        raise authkey.AuthKeyError("", problem)
+
+
+def run_node(config: str | None) -> int:
+    """Run the supervisor with the quorate.toml at `config` (None: the default), and return its exit code."""
+    os.umask(places.UMASK)  # also of all that it starts
+    path = places.config_path(config).absolute()
+    where = None
+    try:
+        chosen = kept_settings.node_settings(path)
+        where = places.places(chosen)
+        state_format.check(where.state)
+        places.make_places(where)
+        if chosen.engine == "heartbeat":  # Corosync has a key of its own
+            _check_keys(Path(chosen.key_file))
+        else:
+            corosync_process.check(chosen)
+        lock = _hold(where)
+        state_format.mark(where.state)
+    except (places.PlaceError, settings.SettingsError, authkey.AuthKeyError) as error:
+        click.echo(str(error), err=True)
+        if where is not None and not isinstance(error, _RunsAlready):
+            last_exit.record(where.run, str(error))
+        return EXIT_CONFIGURATION
+    last_exit.clear(where.run)
+    realtime.name_process("quorate")
+    log = Log(chosen.node, "supervisor", chosen.log_file)
+    for warning in chosen.warnings():
+        log.write("warning", "settings", {"advice": warning})
+    if not (where.state / "cib").exists():
+        _warn_newcomer(chosen, log)
+    os.chdir("/")
+    try:
+        return _supervise(chosen, path, lock, log)
+    finally:
+        os.close(lock)
+
+
+def _supervise(chosen: settings.Settings, config: Path, lock: int, log: Log) -> int:
+    """Wait for a heartbeat link if there is none, and run the node. Return the exit code."""
+    try:
+        started_with = wait_for_first_link(chosen, config, log, Notifier(os.environ.get("NOTIFY_SOCKET")))
+    except (LinkError, places.PlaceError, settings.SettingsError) as error:
+        return cannot_start(error, log, chosen)
+    return EXIT_LEFT if started_with is None else supervisor_of(started_with, config, lock, log).run()
+
+
+def supervisor_of(
+    chosen: settings.Settings, config: Path, lock: int, log: Log, former: Handover | None = None
+) -> Supervisor:
+    """Build the supervisor of a node. `lock`: the descriptor that holds the run directory. `former`: what the supervisor before this one
+    has handed over."""
+    switch = engine_switch.EngineSwitch(chosen, config, log)
+    notifier = Notifier.from_environment(names(chosen))
+    renewal = Renewal(chosen, config, log, switch, notifier)
+    run = places.places(chosen).run
+    listeners = Listeners(run, log, former.listeners if former is not None else ())
+    succession = Succession(run, config, lock, notifier.given, log, listeners, former)
+    children = children_of(chosen, config)
+    return Supervisor(
+        chosen,
+        log,
+        children,
+        preloading.shared_by(chosen),
+        renewed=renewal,
+        switch=switch,
+        notifier=notifier,
+        succession=succession,
+        listeners=listeners,
+        heartbeats=renewal.heartbeats,
+    )

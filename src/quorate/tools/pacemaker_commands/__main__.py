@@ -1,0 +1,47 @@
+"""`python -m quorate.tools.pacemaker_commands NAME ARGS...`: the whole program in this process (no tool server, or an offline CIB)."""
+
+from __future__ import annotations
+
+import os
+import signal
+import sys
+
+from quorate.model.harmless import speak
+
+from ..invocation import from_process
+from . import execute
+
+ENDING = (signal.SIGTERM, signal.SIGHUP)
+
+
+def main() -> int:
+    if len(sys.argv) < 2:
+        print("usage: python -Pm quorate.tools.pacemaker_commands COMMAND [ARGUMENT...]", file=sys.stderr)
+        return 64
+    signal.signal(signal.SIGPIPE, signal.SIG_DFL)
+    os.umask(os.umask(0o077) | 0o022)  # nobody but the owner writes to what is created
+    for number in ENDING:
+        if signal.getsignal(number) is signal.SIG_DFL:  # not under nohup
+            signal.signal(number, _end)
+    speak(sys.stdout, sys.stderr)
+    try:
+        code = execute(from_process(sys.argv[1], sys.argv[2:]))
+        sys.stdout.flush()
+    except KeyboardInterrupt:
+        return 130
+    except SystemExit as ended:
+        return int(ended.code or 0)
+    return code
+
+
+def _end(number: int, _frame: object) -> None:
+    """End the process on a signal, by an exception, so that what stands in the cluster for the time of the call is taken back."""
+    for each in ENDING:
+        signal.signal(each, signal.SIG_IGN)
+    raise SystemExit(128 + number)
+
+
+if __name__ == "__main__":
+    code = main()
+    sys.stderr.flush()
+    os._exit(code)

@@ -1,0 +1,271 @@
+"""crm_report: everything that is needed to look into a problem, of all nodes, in one archive.
+
+The nodes collect for themselves and send it over the cluster's own channel; a node that is not up is named in the report.
+Without a running cluster it is what this node has. Values that look like secrets are masked where they are collected.
+"""
+
+from __future__ import annotations
+
+import io
+import os
+import platform
+import re
+import tarfile
+import time
+from collections import Counter
+from collections.abc import Mapping, Sequence
+
+from quorate.base.locations import config_file
+from quorate.model.files import is_below
+from quorate.model.messages import courier
+from quorate.model.untrusted import decode_msgpack
+
+from ..failure import CommandFailed, Exit
+from ..invocation import Invocation
+from ..masks import MaskError
+from ..options import APPLICATION_OPTIONS, OptionTable, Parsed, opt, with_options
+from ..peer_requests import ask_peers
+from ..report import material
+from ..report.material import MASKED_NAMES, masked_names, timeline
+from ..when import parse_time
+from . import execute
+
+# A report as files: what each node sent, all logs in one time line, what stands out, and where to look first.
+
+
+FINDINGS_MAX = 2000
+NAMES_SHOWN = 30
+ANALYSIS_DEFAULT = (r"\bcritical\b", r"\berror\b", "CRIT:", "ERROR:")
+Files = dict[str, bytes]
+
+
+def assemble(
+    nodes: Mapping[str, Mapping[str, bytes]],
+    problems: Mapping[str, str],
+    *,
+    since: int,
+    until: int,
+    made_on: str,
+    patterns: Sequence[str] = (),
+) -> Files:
+    """Name -> content of the whole report. `problems`: nodes that sent nothing, and why."""
+    files: Files = {f"{node}/{name}": data for node, parts in nodes.items() for name, data in parts.items()}
+    for node, problem in problems.items():
+        files[f"{node}/MISSING.txt"] = f"{node} sent nothing: {problem}\n".encode()
+    logs = {node: parts.get("log.txt", b"").decode(errors="replace") for node, parts in nodes.items()}
+    lines = timeline(logs)
+    files["log.txt"] = "".join(f"{line}\n" for _, _, line in lines).encode()
+    wanted = re.compile("|".join((*ANALYSIS_DEFAULT, *patterns)))
+    found = [line for _, _, line in lines if wanted.search(line)]
+    files["analysis.txt"] = _analysis(nodes, problems, found).encode()
+    files["report.txt"] = (
+        f"Report of {_when(since)} to {_when(until)}, made on {made_on}.\n"
+        f"Nodes: {', '.join(sorted(nodes)) or 'none'}\n"
+        + "".join(f"Missing: {node} ({problem})\n" for node, problem in sorted(problems.items()))
+        + "\nlog.txt       the logs of all nodes in one time line\nanalysis.txt  what stands out in it, and differences between nodes\n"
+        "NODE/         what each node knew: its log, CIB, crm_mon, settings, the scheduler's inputs (pengine/)\n"
+        "              and its recording: `quorate replay REPORT --at TIME` shows what it knew at a moment\n\n"
+        f"{masked(nodes)}\nValues whose names speak of a password, a pass phrase, a key or a token are replaced by ******. "
+        "Look through it before you send it anyway.\n"
+    ).encode()
+    return files
+
+
+def masked(nodes: Mapping[str, Mapping[str, bytes]]) -> str:
+    """What was left out on all nodes together, in one sentence: names and how often, never values."""
+    found: Counter[str] = Counter()
+    silent = []
+    for node, parts in sorted(nodes.items()):
+        names = masked_names(parts)
+        if names is None:
+            silent.append(node)
+        else:
+            found.update(names)
+    text = ", ".join(f"{name} ({number})" for name, number in sorted(found.most_common(NAMES_SHOWN)))
+    if len(found) > NAMES_SHOWN:
+        text += f", and {len(found) - NAMES_SHOWN} more names (NODE/{MASKED_NAMES})"
+    return f"Masked values: {text or 'none'}" + (f"; unknown of {', '.join(silent)}" if silent else "")
+
+
+def _analysis(nodes: Mapping[str, Mapping[str, bytes]], problems: Mapping[str, str], found: list[str]) -> str:
+    text = [f"{node} sent nothing: {problem}" for node, problem in sorted(problems.items())]
+    for part in ("cib.xml", "members.txt", "crm_verify.txt"):
+        versions: dict[bytes, list[str]] = {}
+        for node in sorted(nodes):
+            versions.setdefault(nodes[node].get(part, b""), []).append(node)
+        if len(versions) > 1:
+            text.append(f"{part} differs: " + " | ".join(", ".join(names) for names in versions.values()))
+        elif nodes:
+            text.append(f"{part} is the same on all nodes")
+    text.append(
+        f"\n{len(found)} lines of the logs stand out"
+        + (f"; the first {FINDINGS_MAX}:" if len(found) > FINDINGS_MAX else ":")
+    )
+    return "\n".join([*text, *found[:FINDINGS_MAX]]) + "\n"
+
+
+def _when(at: int) -> str:
+    return time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(at))
+
+
+def _write_directory(path: str, files: Files) -> None:
+    """Write the files into a new directory. Raises OSError (FileExistsError when there is such a directory)."""
+    os.mkdir(path, 0o700)
+    for name, data in sorted(files.items()):
+        place = os.path.join(path, name)
+        os.makedirs(os.path.dirname(place), mode=0o700, exist_ok=True)
+        with open(place, "xb") as file:
+            file.write(data)
+
+
+def write_archive(path: str, files: Files, at: int) -> None:
+    """`path` ends in .tar.bz2; for its owner only. Raises OSError."""
+    top = os.path.basename(path).removesuffix(".tar.bz2")
+    descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
+    with os.fdopen(descriptor, "wb") as file, tarfile.open(fileobj=file, mode="w:bz2") as archive:
+        for name, data in sorted(files.items()):
+            entry = tarfile.TarInfo(f"{top}/{name}")
+            entry.size, entry.mtime, entry.mode = len(data), at, 0o600
+            archive.addfile(entry, io.BytesIO(data))
+
+
+SECONDS = 120.0
+TABLE = OptionTable(
+    "crm_report",
+    "Create archive of everything needed when reporting cluster problems",
+    (
+        opt(
+            "f from",
+            "time prior to problems beginning (as 2026-11-21 13:05:00, 13:05, yesterday 18:00, or a span before now as 2h)",
+            "TIME",
+        ),
+        opt("t to", "time at which all problems were resolved (default: now)", "TIME"),
+        opt("n nodes", "only these nodes (may be given several times)", "NODES"),
+        opt("M", "do not collect the nodes' logs"),
+        opt("l logfile", "log file to collect on every node, in addition (may be given several times)", "FILE"),
+        opt("p", "regular expression for names whose values are masked, in addition", "PATT"),
+        opt("L", "regular expression for lines of the logs that stand out, in addition", "PATT"),
+        opt("S single-node", "only this node"),
+        opt("d as-directory", "leave the result as a directory instead of an archive"),
+        opt("dest", "directory or file name of the result, without its ending", "DEST"),
+        opt("Q quiet", "print the name of the result only"),
+        opt("c cluster", "ignored: there is one kind of cluster", "TYPE", hidden=True),
+        opt("C corosync", "ignored", hidden=True),
+        opt("u user", "ignored: nothing is done by ssh", "USER", hidden=True),
+        opt("e rsh", "ignored: nothing is done by ssh", "COMMAND", hidden=True),
+        opt("D max-depth", "ignored", "N", hidden=True),
+        opt("sos-mode", "as --single-node --as-directory", hidden=True),
+        *APPLICATION_OPTIONS,
+    ),
+    usage="--from TIME [options] [DEST]",
+    notes="Examples:\n  crm_report -f '2026-11-21 13:05:00' -t '2026-11-21 14:00:00' outage\n  crm_report -f 2h",
+)
+
+
+@with_options(TABLE)
+def main(call: Invocation, parsed: Parsed) -> int:
+    now = call.wall()
+    given = parsed.get("from")
+    if given is None:
+        raise CommandFailed(Exit.USAGE, "say from when on (--from '2026-11-21 13:05:00', or 2h for the last two hours)")
+    try:
+        since, until = parse_time(given, now), parse_time(parsed.text("to", "now"), now)
+        for pattern in parsed.all("L"):
+            re.compile(pattern)
+    except ValueError as error:
+        raise CommandFailed(Exit.USAGE, str(error)) from None
+    except re.error as error:
+        raise CommandFailed(Exit.USAGE, f"-L {parsed.text('L')!r} is no regular expression: {error}") from None
+    if since > until:
+        raise CommandFailed(Exit.USAGE, "the end lies before the beginning")
+    path = _destination(call, parsed, now)
+    asked = courier.Collect(
+        since=since,
+        until=until,
+        masks=tuple(parsed.all("p")),
+        logs=tuple(parsed.all("logfile")),
+        parts=_WITHOUT_LOGS if "M" in parsed else (),
+    )
+    nodes, problems, made_on = _gather(call, parsed, asked)
+    files = assemble(nodes, problems, since=since, until=until, made_on=made_on, patterns=parsed.all("L"))
+    if path.endswith(".tar.bz2"):
+        write_archive(path, files, int(now))
+    else:
+        _write_directory(path, files)
+    for node, problem in sorted(problems.items()):
+        call.error(f"crm_report: {node} is missing: {problem}")
+    if "quiet" not in parsed:
+        call.error(f"crm_report: {masked(nodes)}")
+    call.print(path if "quiet" in parsed else f"The report of {', '.join(sorted(nodes))} is {path}")
+    return 0
+
+
+_WITHOUT_LOGS = (
+    "changes",
+    "cib",
+    "quorate",
+    "system",
+    "crm_",
+    "fencing",
+    "members",
+    "addresses",
+    "processes",
+    "disks",
+    "pengine",
+    "logs/",
+    "masked",
+)
+
+
+def _destination(call: Invocation, parsed: Parsed, now: float) -> str:
+    """A new file or directory, known before anything is collected. Raises CommandFailed(73)."""
+    name = parsed.get("dest") or (parsed.words[0] if parsed.words else "")
+    if not name or os.path.isdir(call.path(name)):
+        name = os.path.join(name, time.strftime("quorate-%Y-%m-%d-%H%M%S", time.localtime(now)))
+    path = call.path(name)
+    if "as-directory" not in parsed and "sos-mode" not in parsed:
+        path = path.removesuffix(".tar.bz2") + ".tar.bz2"
+    if os.path.lexists(path):
+        raise CommandFailed(Exit.CANTCREAT, f"{path} exists already; name another with --dest")
+    if not os.path.isdir(os.path.dirname(path)):
+        raise CommandFailed(Exit.CANTCREAT, f"{os.path.dirname(path)} is no directory")
+    return path
+
+
+def _gather(
+    call: Invocation, parsed: Parsed, asked: courier.Collect
+) -> tuple[dict[str, dict[str, bytes]], dict[str, str], str]:
+    """What the nodes sent, what is missing and why, and the name of this node."""
+    wanted = tuple(name for text in parsed.all("nodes") for name in text.split()) or None
+    if "single-node" in parsed or "sos-mode" in parsed:
+        return *_alone(call, asked), _own_name(call)
+    try:
+        outcome = ask_peers(call.environ, asked, wanted, seconds=SECONDS)
+    except CommandFailed as failure:
+        if failure.code not in (Exit.DISCONNECT, Exit.UNAVAILABLE) or wanted is not None:
+            raise
+        call.error(f"crm_report: {failure.message}; this is what this node has by itself")
+        return *_alone(call, asked), _own_name(call)
+    nodes: dict[str, dict[str, bytes]] = {}
+    problems: dict[str, str] = {}
+    for node, answer in outcome.answers.items():
+        if answer.problem:
+            problems[node] = answer.problem
+            continue
+        parts = decode_msgpack(answer.data, dict[str, bytes])
+        if (astray := next((name for name in parts if not is_below(name)), None)) is not None:
+            problems[node] = f"it sent {astray!r}, which would not lie in the report"
+        else:
+            nodes[node] = parts
+    return nodes, problems, outcome.node
+
+
+def _alone(call: Invocation, asked: courier.Collect) -> tuple[dict[str, dict[str, bytes]], dict[str, str]]:
+    try:
+        return {_own_name(call): material.collect(config_file(call.environ), asked, execute)}, {}
+    except MaskError as error:
+        raise CommandFailed(Exit.USAGE, str(error)) from None
+
+
+def _own_name(call: Invocation) -> str:
+    return material.name_of(config_file(call.environ)) or platform.node()
