@@ -96,7 +96,7 @@ def is_refusal(result: object) -> bool:
 CALLS: dict[str, Callable[[Any, Any], object]] = {
     "checks.sandbox_init:parse_mounts": lambda module, case: module.parse_mounts(_mount_table(case)),
     "core.arbitration.disk_format:read_record": _slot,
-    "frames:FrameReader.feed": lambda module, case: module.FrameReader(4096).feed(as_bytes(case)),
+    "base.frames:FrameReader.feed": lambda module, case: module.FrameReader(4096).feed(as_bytes(case)),
     "host.engine.adapters.serial:CobsDecoder.feed": lambda module, case: module.CobsDecoder(4096).feed(
         as_bytes(case) + b"\0"
     ),
@@ -104,7 +104,7 @@ CALLS: dict[str, Callable[[Any, Any], object]] = {
     "model.untrusted:decode_bounded": lambda module, case: module.decode_bounded(
         msgspec.msgpack.Decoder(), as_bytes(case)
     ),
-    "kernel:decode_names": lambda module, case: msgspec.msgpack.encode(
+    "base.kernel:decode_names": lambda module, case: msgspec.msgpack.encode(
         module.decode_names(os.fsdecode(as_bytes(case)))
     ),
     "model.mounts:on_disks": lambda module, case: module.on_disks(as_text(case)),
@@ -135,8 +135,8 @@ REFUSALS: dict[str, str] = {
     "model.time:_parse_day": "ValueError",
     "model.time:_parse_time": "ValueError",
     "model.time:parse_zoned": "ValueError",
-    "tools.setup.init:_parse_node": "ValueError",
-    "tools.setup.init:_parse_serial": "ValueError",
+    "cli.init:_parse_node": "ValueError",
+    "cli.init:_parse_serial": "ValueError",
     "tools.shell.language.lexer:lines_of": "LanguageError",
     "tools.shell.language.lexer:split": "LanguageError",
     "tools.shell.language.parse:parse": "LanguageError",
@@ -167,7 +167,7 @@ EXEMPT: dict[str, str] = {
     "tools.backends.offline:OfflineBackend._parse": "It hands the bytes to `Cib.parse`.",
     "tools.doctor.machine:parse_cards": "It gets the parsed output of `ip -json`, in a command of the administrator.",
     "tools.options:OptionTable.parse": _ARGUMENTS,
-    "tools.store.claim:_ClaimCommand.parse_args": _ARGUMENTS,
+    "cli.claim:_ClaimCommand.parse_args": _ARGUMENTS,
 }
 
 OF_ATTRIBUTES = (
@@ -256,7 +256,7 @@ SAMPLES: dict[str, tuple[str | bytes, ...]] = {
     "tools.apply.document:read": (SETTINGS.replace('node = "n1"\n', ""),),
     "tools.confinement.problems:parse_denials": _DENIALS,
     "tools.server:parse_call": ("2\0crm\0status\x001\0A=b\0/\x0000 22",),
-    "tools.setup.init:_parse_serial": ("n1=/dev/ttyS0,n2=/dev/ttyS1",),
+    "cli.init:_parse_serial": ("n1=/dev/ttyS0,n2=/dev/ttyS1",),
     "tools.shell.language.lexer:split": _SHELL,
     "tools.shell.language.parse:parse": _SHELL,
     "tools.shell.language.parse:parse_xml": ('<primitive id="p" class="ocf" type="Dummy"/>',),

@@ -324,7 +324,7 @@ MAKERS: dict[str, Maker] = {
     "core.arbitration.disk_format:read_record": _disk_records,
     "core.recording.moments:decode": _recorded_events,
     "core.replication.state:ReplicatedState.decode": _snapshot,
-    "frames:FrameReader.feed": _stream(frames.frame),
+    "base.frames:FrameReader.feed": _stream(frames.frame),
     "host.engine.adapters.serial:CobsDecoder.feed": _stream(serial.cobs_encode),
     "host.probes.interface:_parse_route": _route,
     "model.alerts.answers:read": _answer_token,
@@ -339,7 +339,7 @@ MAKERS: dict[str, Maker] = {
     "model.state.files:parse_promise": _promise,
     "model.state.files:unsealed": _generation,
     "peer_requests.visitors.sessions:read": _session_cookie,
-    "third_party.lock_service.config:parse": _document(_LOCK_SERVICE, lock_config.ArbiterConfig),
-    "third_party.witness.config:parse": _document(witness_config.EXAMPLE, witness_config.WitnessConfig),
+    "arbiter_servers.lock_service.config:parse": _document(_LOCK_SERVICE, lock_config.ArbiterConfig),
+    "arbiter_servers.witness.config:parse": _document(witness_config.EXAMPLE, witness_config.WitnessConfig),
     "tools.apply.document:read": _apply_document,
 }

@@ -92,7 +92,7 @@ def test_a_target_that_accepts_nothing_fails_the_run(capsys: pytest.CaptureFixtu
     [
         "core.arbitration.disk_format:read_header",
         "model.state.files:parse_journal",
-        "frames:FrameReader.feed",
+        "base.frames:FrameReader.feed",
         "model.store.won:read",
     ],
 )

@@ -19,7 +19,7 @@ MachineFactory = Callable[[NodeId, int], CorosyncGroup]
 
 
 class CorosyncNode:
-    """One computer with Corosync and the engine on it, as `simulation.group.EngineNode` is with the embedded one."""
+    """One computer with Corosync and the engine on it, as `campaigns.group.cluster.EngineNode` is with the embedded one."""
 
     def __init__(
         self, world: World, corosync: SimulatedCorosync, node: int, token_ms: int, make_machine: MachineFactory

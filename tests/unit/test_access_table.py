@@ -91,9 +91,9 @@ def test_every_request_type_is_in_the_table() -> None:
         (table.REMOTE_NODE, names_of(remote.ToRemote)),
         (table.CONSOLE, paths_in("console/") | api | {"/duty", "/answer"}),
         (table.METRICS, paths_in("console/metrics/")),
-        (table.LOCK_SERVICE, paths_in("third_party/lock_service/")),
+        (table.LOCK_SERVICE, paths_in("arbiter_servers/lock_service/")),
         (table.PLAIN_LOCK_SERVICE, {f"/{wish.value}" for wish in Wish}),
-        (table.WITNESS, paths_in("third_party/witness/") | {"/metrics", "/healthz"}),
+        (table.WITNESS, paths_in("arbiter_servers/witness/") | {"/metrics", "/healthz"}),
     )
     for listener, names in expected:
         assert set(listener.requests) == names, listener.title
@@ -114,7 +114,7 @@ def test_every_socket_is_documented_and_its_server_consults_the_table() -> None:
     servers = "".join(text for text in sources().values() if "quorate.model.access" in text)
     consulted = {
         "".join(found)
-        for found in re.findall(r"(\w+)\.allows\(|(?:is_allowed|listed_routes)\((?:access\.)?(\w+)", servers)
+        for found in re.findall(r"(\w+)\.allows\(|(?:is_allowed|listed_routes)\(\s*(?:access\.)?(\w+)", servers)
     }
     assert set(listeners) - consulted == {"INVITATION", "HEARTBEATS"}  # nothing can be decoded there without the key
 

@@ -42,6 +42,7 @@ NO_CHECKS = {
         "tools/report/material.py",
     ),
     "runs the command that its caller has typed, as the caller": (
+        "cli/lab.py",
         "tools/pacemaker_commands/crm_shadow.py",
         "tools/group_facts.py",
         "tools/shell/levels/configure_show.py",

@@ -128,7 +128,7 @@ def test_nobody_makes_them_in_another_way() -> None:
     found = []
     for path in sorted(SOURCE.rglob("*.py")):
         name = str(path.relative_to(SOURCE))
-        if name == "directories.py" or name in OTHERS or name.split("/")[0] in OTHERS:
+        if name == "base/directories.py" or name in OTHERS or name.split("/")[0] in OTHERS:
             continue
         text = path.read_text()
         if "mkdir" not in text and "makedirs" not in text:

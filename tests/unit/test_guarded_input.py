@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 SOURCE = Path(__file__).resolve().parents[2] / "src/quorate"
-LEFT_OUT = ("simulation", "lab")  # they read only what their own test machines write
+LEFT_OUT = ("simulation", "lab", "cli/lab.py")  # they read only what their own test machines write
 RAW_DECODER = re.compile(
     r"\b(json\.loads?|(json|msgpack)\.decode)\b|from (json|msgspec\.(json|msgpack)) import|Decoder\(.*\)\.decode\b"
 )
@@ -64,7 +64,7 @@ EXCEPTIONS: dict[str, dict[str, str]] = {
     "kernel": {},
     "surrogates": {
         **dict.fromkeys(("checks/sandbox_init.py", "checks/trusted_paths.py"), "must open files by their exact names"),
-        "kernel.py": "the way",
+        "base/kernel.py": "the way",
         "host/web/access.py": "hashes the bytes of a token",
         "model/harmless.py": "writes a command's arguments back as they came",
         "tools/store/guardian.py": "puts a path back into an environment",
@@ -140,7 +140,7 @@ CHECKS: dict[str, tuple[Callable[[str], bool], str]] = {
 @functools.cache
 def sources() -> dict[str, str]:
     names = (path.relative_to(SOURCE) for path in SOURCE.rglob("*.py"))
-    return {str(name): (SOURCE / name).read_text() for name in names if name.parts[0] not in LEFT_OUT}
+    return {str(name): (SOURCE / name).read_text() for name in names if not any(map(name.is_relative_to, LEFT_OUT))}
 
 
 @pytest.mark.parametrize("check", CHECKS)

@@ -17,6 +17,6 @@ def test_the_installation_is_found_on_both_sides_of_a_link(
     (tmp_path / link).parent.mkdir(exist_ok=True)
     (tmp_path / link).symlink_to(tmp_path / target)
     monkeypatch.setattr(
-        locations, "__file__", str(tmp_path / "local/lib/python3.11/site-packages/quorate/locations.py")
+        locations, "__file__", str(tmp_path / "local/lib/python3.11/site-packages/quorate/base/locations.py")
     )
     assert locations.prefixes()[1:] == (tmp_path / "opt", tmp_path / "local")

@@ -38,7 +38,7 @@ JOBS = {
         r"(os\.(replace|rename|link)|shutil\.move)/\d|.*\.(replace|rename)/1",
         "new.replace(run / NAME)",
         {
-            "atomic_file.py": "the way",
+            "base/atomic_file.py": "the way",
             "console/actions/changes.py": "keeps the new file open, to append to it without root's rights",
             "host/services/keeper_program.py": "runs apart, with the standard library alone",
             "host/run_reserve.py": "renames a spare file when there is no room for a new one",
@@ -51,7 +51,7 @@ JOBS = {
                     "host/update/packages.py",
                     "arbiter_servers/witness/record.py",
                     "store/files.py",
-                    "tools/changes/leave.py",
+                    "cli/leave.py",
                     "cli/join.py",
                     "tools/migration/steps.py",
                     "cli/store.py",
@@ -65,7 +65,7 @@ JOBS = {
         r"os\.(fsync|fdatasync)/1",
         "os.fsync(file.fileno())",
         {
-            "atomic_file.py": "the way",
+            "base/atomic_file.py": "the way",
             "tools/backends/offline.py": "writes a user's CIB_file in place, so that it keeps its owner and its links",
             **dict.fromkeys(
                 (
@@ -84,7 +84,7 @@ JOBS = {
         r".*\.readexactly/1|len\(.*\)\.to_bytes/\d",
         'connection.sendall(len(data).to_bytes(4, "big") + data)',
         {
-            "frames.py": "the way",
+            "base/frames.py": "the way",
             "peer_requests/visitors/console_socket.py": "decides by `frames.read_length` whether to read on",
             "host/remote/link.py": "the greeting before the frames has a fixed length",
             "tools/enrolment/talk.py": "the greeting before the frames has a fixed length",
@@ -108,7 +108,7 @@ JOBS = {
         "respond in quorate.host.alerts.answering",
         r"protocol\.Answer(Given|Query)/\d",
         "protocol.AnswerGiven(serial=1, token=token)",
-        {"host/alerts/answering.py": "the way", "cli/alert.py": "`quorate answer`, without HTTP"},
+        {"host/alerts/answering.py": "the way", "cli/answer.py": "`quorate answer`, without HTTP"},
     ),
 }
 

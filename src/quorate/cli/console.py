@@ -1,4 +1,4 @@
-"""`quorate console` and `quorate token`: who may use the console. What a program wants is on standard output, the rest beside it."""
+"""`quorate console`: who may use the console. What a program wants is on standard output, the rest beside it."""
 
 from __future__ import annotations
 
@@ -16,21 +16,18 @@ import msgspec
 
 from quorate.host import places
 from quorate.host.sockets.exchange import NotRunning, exchange
-from quorate.host.web.access import random_token, token_hash
 from quorate.model.messages import courier
 from quorate.model.messages.visits import CODE_SECONDS, Open, Opened
 from quorate.model.secrets import Secret
 from quorate.model.settings import SettingsError
-from quorate.model.state.console import DAY, TOKEN_NAME, TOKENS, Closed, Scope, Token, book_of, tokens_of
-from quorate.model.untrusted import decode_json, decode_msgpack
+from quorate.model.state.console import Closed, Scope, book_of
+from quorate.model.untrusted import decode_json
 from quorate.tools.client import run_dir
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.peer_requests import ask_peers, keep_secret, stored_secrets
+from quorate.tools.peer_requests import keep_secret, stored_secrets
 
 from .wrapper import config_option
 
-TOKEN_PREFIX = "qc_"
-DAYS_MAX = 3650
 CLOCKS_SECONDS = 60  # by so much the nodes' clocks may differ
 _SOCKET = "door.sock"
 _ANSWER_BYTES_MAX = 65_536
@@ -38,7 +35,7 @@ _ANSWER_SECONDS = 15
 P = ParamSpec("P")
 
 
-def _told(command: Callable[P, int]) -> Callable[P, int]:
+def reporting_errors(command: Callable[P, int]) -> Callable[P, int]:
     """Give a command the option --config, and turn its failure into a sentence and an exit code."""
 
     @config_option
@@ -73,13 +70,13 @@ def console() -> None:
     show_default=True,
     help="Allow no more than this.",
 )
-@_told
+@reporting_errors
 def open_(user: str, scope: Scope) -> int:
     """Print a link that opens the console of this node.
 
     The link works once, within 5 minutes. The session in the browser then lasts 12 hours."""
     if user:
-        _check_user(user)
+        check_user(user)
     opened = _opened(os.environ, Open(user=user, scope=scope))
     if opened.problem:
         raise CommandFailed(opened.rc, opened.problem)
@@ -128,7 +125,7 @@ def _why_there_is_none() -> str:
     return 'No console runs on this node. Write listen = "0.0.0.0:7480" under [console] in its quorate.toml'
 
 
-def _check_user(user: str) -> None:
+def check_user(user: str) -> None:
     try:
         pwd.getpwnam(user)
     except KeyError:
@@ -137,113 +134,18 @@ def _check_user(user: str) -> None:
 
 @console.command()
 @click.argument("user")
-@_told
+@reporting_errors
 def close(user: str) -> int:
     """End all sessions of USER, on all nodes.
 
     Links that USER has not opened yet are void too. Tokens stay: `quorate token revoke` ends them."""
     former = max((book_of([secret]).closed.get(user, 0) for secret in stored_secrets(os.environ)), default=0)
-    _spread(Closed(user=user, at=max(time.time_ns() // 10**9 + CLOCKS_SECONDS, former + 1)).secret(0))
+    distribute(Closed(user=user, at=max(time.time_ns() // 10**9 + CLOCKS_SECONDS, former + 1)).secret(0))
     click.echo(f"The sessions of {user} have ended", err=True)
     return 0
 
 
-@click.group()
-def token() -> None:
-    """Create, list and revoke the tokens of programs for the console."""
-
-
-@token.command()
-@click.argument("name")
-@click.option("--user", required=True, help="The program has the rights of this user.")
-@click.option(
-    "--scope", type=click.Choice(get_args(Scope)), default="read", show_default=True, help="Allow no more than this."
-)
-@click.option(
-    "--days", type=click.IntRange(1, DAYS_MAX), default=90, show_default=True, help="For how long the token is valid."
-)
-@_told
-def create(name: str, user: str, scope: Scope, days: int) -> int:
-    """Create the token NAME and print it. It cannot be shown again.
-
-    Programs send it as `Authorization: Bearer TOKEN`. The cluster keeps only a hash."""
-    if not TOKEN_NAME.fullmatch(name):
-        raise CommandFailed(
-            Exit.USAGE, f"{name!r} cannot be the name of a token: up to 63 letters, digits, _ and - are allowed"
-        )
-    _check_user(user)
-    now = time.time_ns()
-    if any(each.name == name and each.ends_at > now // 10**9 for each in _tokens()):
-        raise CommandFailed(
-            Exit.EXISTS, f"There is a token {name} already; revoke it first: quorate token revoke {name}"
-        )
-    text = random_token(TOKEN_PREFIX)
-    made = Token(
-        name=name,
-        user=user,
-        scope=scope,
-        sha256=token_hash(text),
-        created_at=now // 10**9,
-        ends_at=now // 10**9 + days * DAY,
-    )
-    try:
-        _spread(made.secret(0))
-    except CommandFailed as failure:
-        if not _is_kept(made):
-            raise
-        click.echo(failure.message, err=True)  # it is made, and nobody could use it without its text
-    click.echo(
-        f"The token {name}, for {days} day{'s' if days > 1 else ''}. Keep it now: it is not shown again.", err=True
-    )
-    sys.stderr.flush()
-    click.echo(text)
-    return 0
-
-
-@token.command("list")
-@_told
-def list_() -> int:
-    """List the tokens: name, user, scope, and the day on which each ends."""
-    now = time.time()
-    for each in _tokens():
-        end = time.strftime("%Y-%m-%d", time.localtime(each.ends_at))
-        click.echo(
-            f"{each.name:<24} {each.user:<16} {each.scope:<10} {end}{'  (expired)' if each.ends_at <= now else ''}"
-        )
-    return 0
-
-
-@token.command()
-@click.argument("name")
-@_told
-def revoke(name: str) -> int:
-    """Revoke the token NAME, on all nodes."""
-    known = [each.name for each in _tokens()]
-    if name not in known:
-        raise CommandFailed(
-            Exit.NOSUCH, f"There is no token {name}" + (f"; there are {', '.join(known)}" if known else "")
-        )
-    _spread(Secret(resource=TOKENS, parameter=name, value=None, changed_at=0))
-    click.echo(f"The token {name} is revoked", err=True)
-    return 0
-
-
-def _tokens() -> tuple[Token, ...]:
-    node = ask_peers(os.environ, courier.AllSecrets(), ()).node
-    answer = ask_peers(os.environ, courier.AllSecrets(), (node,)).answers[node]
-    if answer.problem:
-        raise CommandFailed(Exit.ERROR, answer.problem)
-    return tokens_of(decode_msgpack(answer.data, list[Secret]))
-
-
-def _is_kept(made: Token) -> bool:
-    try:
-        return any(each.sha256 == made.sha256 for each in _tokens())
-    except CommandFailed:
-        return False
-
-
-def _spread(secret: Secret) -> None:
+def distribute(secret: Secret) -> None:
     """Send a secret to all nodes that are up. A node that is not up is named, and gets it when it comes back."""
     outcome = keep_secret(os.environ, secret)
     if outcome.problem:

@@ -1,4 +1,4 @@
-"""`quorate demo` and `quorate lab`: whole clusters on this machine, to see one work and to rehearse with one's own configuration."""
+"""`quorate lab`: test clusters on this machine, to rehearse failures with one's own configuration."""
 
 from __future__ import annotations
 
@@ -125,31 +125,11 @@ chosen = click.option(
 )
 
 
-@click.command()
-@click.option(
-    "--keep", is_flag=True, help="Leave the cluster running. `quorate lab --help` shows what you can do with it."
-)
-@click.option("--console", is_flag=True, help="As --keep, and print a link to the console for this machine's browser.")
-@click.option(
-    "--engine",
-    default="heartbeat",
-    show_default=True,
-    help=f"The group layer: {' or '.join(sorted(demonstration.STACKS))}.",
-)
-def demo(keep: bool, console: bool, engine: str) -> int:
-    """Show a takeover: start a cluster on this machine, and kill its active node.
-
-    The cluster has three nodes and a web server with a floating address. The nodes are namespaces, so they do not change this machine or
-    its network. You need not be root where this system lets users have namespaces."""
-    _check(own_root.enter(controls()))
-    return demonstration.show(engine, keep or console, console)
-
-
 class _AsRoot(click.Command):
     """A command that runs as root of the laboratory. Its help is for everybody."""
 
     def invoke(self, ctx: click.Context) -> object:
-        _check(own_root.enter(controls()))
+        fail_on_problem(own_root.enter(controls()))
         return super().invoke(ctx)
 
 
@@ -190,7 +170,7 @@ def up(name: str, nodes: str | None, cib: Path | None, real_agents: bool, engine
     configuration = _done(lambda: etree.parse(str(cib)).getroot()) if cib else None
     names = tuple(nodes.split(",")) if nodes else nodes_of(configuration) or ("n1", "n2", "n3")
     stack = demonstration.STACKS[engine]()
-    _check(needs() or stack.missing())
+    fail_on_problem(needs() or stack.missing())
 
     def start() -> None:
         text = None if configuration is None else rehearsed(configuration, names, real_agents)
@@ -237,7 +217,7 @@ def _say_what_next(name: str, plan: Plan) -> None:
 @lab.command("list")
 def list_() -> None:
     """List the laboratories that run, and their nodes."""
-    _check(needs())
+    fail_on_problem(needs())
     up = left_up()
     for name in up:
         laboratory = _done(lambda name=name: Laboratory.named(name))  # type: ignore[misc]
@@ -318,7 +298,7 @@ def down(name: str) -> None:
 
 
 def _laboratory(name: str, *nodes: str) -> Laboratory:
-    _check(needs())
+    fail_on_problem(needs())
     up = left_up()
     if nodes and name == NAME_DEFAULT and len(up) == 1:
         name = up[0]  # nothing else can be meant
@@ -330,7 +310,7 @@ def _laboratory(name: str, *nodes: str) -> Laboratory:
     return laboratory
 
 
-def _check(problem: str | None) -> None:
+def fail_on_problem(problem: str | None) -> None:
     if problem:
         raise click.ClickException(problem)
 

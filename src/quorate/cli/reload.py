@@ -1,7 +1,7 @@
 """`quorate reload`: the installed version takes this node over while its services run.
 
 The command tries the installed files, waits for a good moment (`good_moment`), and asks the supervisor, which does the work
-(`host/supervisor/succession`).
+(`supervisor/succession`).
 """
 
 from __future__ import annotations

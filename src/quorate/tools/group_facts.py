@@ -3,7 +3,7 @@
 Decided here: who answers a call of corosync-quorumtool, corosync-cfgtool or corosync-cmapctl. Where a configuration of
 this stack says `engine = "heartbeat"`, the facts come from it and from the node's manager; everywhere else (no such
 configuration, or `engine = "corosync"`) the real command does, so that ours never hide it. The facts as cmap's keys are here
-too; the output's shapes are in `cli/corosync_*`, after those of corosync 3.1.7.
+too; the output's shapes are in `pacemaker_commands/corosync_*`, after those of corosync 3.1.7.
 """
 
 from __future__ import annotations

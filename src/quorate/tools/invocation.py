@@ -21,7 +21,7 @@ from quorate.model.zones import LocalTime, Zone, find_zone
 if TYPE_CHECKING:
     from .client import Wire
 
-# The names under which the commands in `cli` are called and installed.
+# The names under which the commands in `pacemaker_commands` are called and installed.
 COMMANDS = (
     "attrd_updater", "cibadmin", "cibsecret", "crm", "corosync-cfgtool", "corosync-cmapctl", "corosync-quorumtool",
     "crm_attribute", "crm_diff", "crm_error", "crm_failcount", "crm_master", "crm_mon", "crm_node", "crm_report",
@@ -139,7 +139,9 @@ class Invocation(msgspec.Struct, kw_only=True):
         )
 
 
-Execute = Callable[[Invocation], int]  # runs a command by its name, and gives the exit code: `cli.execute`
+Execute = Callable[
+    [Invocation], int
+]  # runs a command by its name, and gives the exit code: `pacemaker_commands.execute`
 
 
 def bounded(file: BinaryIO, name: str) -> bytes:

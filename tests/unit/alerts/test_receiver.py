@@ -17,6 +17,8 @@ from click.testing import CliRunner
 
 from quorate.base import frames
 from quorate.cli import alert
+from quorate.cli.answer import answer as answer_command
+from quorate.cli.takeover import takeover as takeover_command
 from quorate.core import effects, events
 from quorate.host.alerts.receiver import CONNECTIONS_MAX, Exchange, Receiver, Refused
 from quorate.host.alerts.service import AlertService
@@ -353,15 +355,15 @@ def run(manager: Manager, which: Any, *arguments: str, text: str | None = None) 
 
 def test_the_commands_pass_on_an_answer_and_refuse_a_used_token(manager: Manager):
     given = token("no")
-    assert run(manager, alert.answer, given) == (0, "the answer is taken\n")
-    code, said = run(manager, alert.answer, given)
+    assert run(manager, answer_command, given) == (0, "the answer is taken\n")
+    code, said = run(manager, answer_command, given)
     assert code == 107 and "used already" in said
-    assert run(manager, alert.answer, token(until=5))[0] == 124
-    assert run(manager, alert.answer, "nonsense")[0] == 64
-    assert run(manager, alert.answer)[0] == 64
+    assert run(manager, answer_command, token(until=5))[0] == 124
+    assert run(manager, answer_command, "nonsense")[0] == 64
+    assert run(manager, answer_command)[0] == 64
     mail = token("now", "bob@x")
-    assert run(manager, alert.answer, "--mail", text=f"Yes!\n{mail}\n> {given}\n")[0] == 0
-    assert run(manager, alert.takeover, "now", "n2") == (0, "now: taken to the log\n")
+    assert run(manager, answer_command, "--mail", text=f"Yes!\n{mail}\n> {given}\n")[0] == 0
+    assert run(manager, takeover_command, "now", "n2") == (0, "now: taken to the log\n")
     assert run(manager, alert.alert, "hello", "--kind", "split-brain") == (0, "sent to 2 recipients\n")
     assert [(word.word, word.by, word.once) for word in manager.words] == [
         ("no", "anna@x", True),

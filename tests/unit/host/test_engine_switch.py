@@ -6,7 +6,8 @@ import pytest
 
 from quorate.host.log import Log
 from quorate.host.places import load_settings, make_places, places
-from quorate.supervisor.engine_switch import UNAGREED_NS, EngineSwitch, Wanted, want
+from quorate.host.wanted_engine import Wanted, want
+from quorate.supervisor.engine_switch import UNAGREED_NS, EngineSwitch
 from tests import build
 
 SETTINGS = """

@@ -5,9 +5,9 @@ import asyncio
 from quorate.core import effects, events
 from quorate.host import kept_settings, places
 from quorate.host.manager import following
+from quorate.host.wanted_engine import NAME
 from quorate.model.settings.agreed import Agreed
 from quorate.model.settings.changes import options_set
-from quorate.supervisor.engine_switch import NAME
 from tests.waiting import PATIENCE_SECONDS
 
 TEXT = 'cluster = "web"\nnode = "n1"\nstate_dir = "{0}"\nrun_dir = "{0}/run"\n[[nodes]]\nname = "n1"\nid = 1\n'

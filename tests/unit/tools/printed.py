@@ -46,7 +46,8 @@ SAMPLES = {
     "command": "",
 }
 HERE = {
-    "command.py": {"name": "hold", "words": "list"},  # of `quorate import` and `quorate lab`
+    "import_.py": {"name": "hold"},
+    "lab.py": {"name": "hold", "words": "list"},
     "advice.py": {"first": "net0 n1=10.0.0.9"},
 }
 PAGES = (

@@ -9,6 +9,7 @@ import pytest
 from click.testing import CliRunner
 
 from quorate.cli import console as access
+from quorate.cli import token as token_command
 from quorate.host.manager.experience import FencingRecord
 from quorate.host.secrets import SecretStore
 from quorate.model.messages import courier
@@ -28,7 +29,7 @@ OLD = Secret(resource="f", parameter="passwd", value="old", changed_at=FUTURE_NS
 @pytest.fixture
 def nodes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Nodes:
     cluster = Nodes(tmp_path)
-    for module in (cibsecret, access, peer_requests):
+    for module in (cibsecret, token_command, peer_requests):
         monkeypatch.setattr(module, "ask_peers", cluster.errand)
     return cluster
 
@@ -87,7 +88,7 @@ def test_a_token_from_the_future_is_revoked(nodes: Nodes) -> None:
     token = Token(name="ci", user="root", scope="read", sha256="0" * 64, created_at=1, ends_at=2**40)
     for store in nodes.stores.values():
         store.keep([token.secret(FUTURE_NS)])
-    CliRunner().invoke(access.token, ["revoke", "ci"], catch_exceptions=False)
+    CliRunner().invoke(token_command.token, ["revoke", "ci"], catch_exceptions=False)
     assert values(nodes) == [None] * 3
 
 

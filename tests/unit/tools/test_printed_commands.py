@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.cli.alert import takeover
+from quorate.cli.takeover import takeover
 from quorate.tools.failure import CommandFailed
 from quorate.tools.shell.language.lexer import LanguageError
 

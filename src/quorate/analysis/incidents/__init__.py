@@ -1,4 +1,5 @@
 """Incidents in a recording, from the first cause to what was done.
 
-`facts` reads what a node has recorded, `text` puts the account (`tools/history/incidents`) into words, `command` is `quorate explain`.
+`facts` reads what a node has recorded, `text` puts the account (`tools/history/incidents`) into words.
+The command is `cli/explain`.
 """

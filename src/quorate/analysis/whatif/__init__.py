@@ -1,5 +1,5 @@
 """What would have happened with another setting: a recorded incident is played in the simulated cluster.
 
 `script` reads from the recording what befell the cluster, `cluster` plays it, `changes` makes another configuration, `outcome` compares,
-`command` is `quorate what-if`.
+The command is `cli/what_if`.
 """

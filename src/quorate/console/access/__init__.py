@@ -1,1 +1,1 @@
-"""The door: its pages, what it asks the courier about visitors, and the commands for links and tokens."""
+"""The door: its pages, and what it asks the courier about visitors."""

@@ -1,7 +1,7 @@
 """The decision table: what follows for a side that has lost a node, generated from the functions that decide.
 
 Nothing here decides. `decisions` runs through every combination of members and arbiters' words and asks `core/quorum` what
-rights follow; `quorate arbiters --table` prints it (`host/commands/arbiters`), and tests look through all of it.
+rights follow; `quorate arbiters --table` prints it (`cli/arbiters`), and tests look through all of it.
 """
 
 from __future__ import annotations

@@ -9,7 +9,7 @@ Decided here: when a change counts, when this node goes on alone (`crew` has the
 * After an exception the machine handles nothing more, because it may have applied half an entry. `disabled` takes its place.
 * Every message names its view, and one of another view is ignored.
 
-Invariants: see `simulation/store/checks`.
+Invariants: see `simulation/campaigns/store/checks`.
 """
 
 from __future__ import annotations

@@ -1,1 +1,1 @@
-"""The detector's looks at nodes and networks, and the command `quorate detect`. What they mean is `core/detector`."""
+"""The detector's looks at nodes and networks, for `quorate detect`. What they mean is `core/detector`."""

@@ -1,1 +1,1 @@
-"""The quorum disk: its process, and the command that makes and shows it."""
+"""The quorum disk: its process, and access to the device."""

@@ -1,5 +1,5 @@
 """What the manager's process does once the cluster has agreed on other settings: they are kept, and what it made of the former is made
-anew. The engine is told by the core, the node's other processes find them by themselves (`host/supervisor/children`).
+anew. The engine is told by the core, the node's other processes find them by themselves (`supervisor/children`).
 
 quorate.toml is looked at every few seconds: when somebody has edited it, the core is told what it says. What it was written from is kept
 beside it, so a file that is merely about to be written anew is no edited one.

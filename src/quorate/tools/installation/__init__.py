@@ -1,7 +1,7 @@
 """How an installed quorate becomes part of the machine: `quorate setup`, and what the Debian package does with the same tables.
 
 This module finds the directory below which the installation has its commands, pages and agents.
-`places` says what belongs where, and `command` puts it there and takes it away.
+`places` says what belongs where, and `cli/setup` puts it there and takes it away.
 """
 
 from __future__ import annotations

@@ -1,1 +1,1 @@
-"""The commands that prepare a node: keygen, init and check."""
+"""The checks and files that `quorate init` and `quorate check` need to prepare a node."""

@@ -1,1 +1,1 @@
-"""The commands `quorate claim` and `quorate store`."""
+"""The client of the store, and what `quorate claim` and `quorate store` do with it."""

@@ -1,0 +1,52 @@
+"""`quorate arbiter`: add, change or remove arbiters while the cluster runs."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import click
+
+from quorate.model.arbiters import NATURES
+from quorate.model.settings import changes as change
+from quorate.tools.changes.cluster import ChangedCluster
+from quorate.tools.changes.proposal import Wishes, changing, propose
+from quorate.tools.failure import Exit
+
+from .set import pairs_of
+
+
+@click.group()
+def arbiter() -> None:
+    """Add, change or remove arbiters while the cluster runs. `quorate arbiters` shows their answers."""
+
+
+@arbiter.command("add")
+@click.argument("name")
+@click.argument("kind", type=click.Choice(list(NATURES)))
+@click.argument("values", metavar="[KEY=VALUE...]", nargs=-1)
+@changing
+def add_arbiter(cluster: ChangedCluster, wishes: Wishes, name: str, kind: str, values: Sequence[str]) -> int:
+    """Add the arbiter NAME. If it votes, the same change removes two_node."""
+    propose(cluster, wishes, change.arbiter_added(cluster.agreed, name, kind, pairs_of(values)))
+    return Exit.OK
+
+
+@arbiter.command("change")
+@click.argument("name")
+@click.argument("values", metavar="KEY=VALUE...", nargs=-1, required=True)
+@changing
+def change_arbiter(cluster: ChangedCluster, wishes: Wishes, name: str, values: Sequence[str]) -> int:
+    """Change options of the arbiter NAME.
+
+    An example is the new address of a lock service. KEY= without a value removes an option."""
+    propose(cluster, wishes, change.arbiter_changed(cluster.agreed, name, pairs_of(values)))
+    return Exit.OK
+
+
+@arbiter.command("remove")
+@click.argument("name")
+@changing
+def remove_arbiter(cluster: ChangedCluster, wishes: Wishes, name: str) -> int:
+    """Remove the arbiter NAME. If two nodes then have no arbiter that votes, the same change sets two_node."""
+    propose(cluster, wishes, change.arbiter_removed(cluster.agreed, name))
+    return Exit.OK

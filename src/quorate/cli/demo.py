@@ -1,0 +1,30 @@
+"""`quorate demo`: start three nodes on this machine and show a failover."""
+
+from __future__ import annotations
+
+import click
+
+from quorate.lab import demonstration, own_root
+from quorate.lab.lab import controls
+
+from .lab import fail_on_problem
+
+
+@click.command()
+@click.option(
+    "--keep", is_flag=True, help="Leave the cluster running. `quorate lab --help` shows what you can do with it."
+)
+@click.option("--console", is_flag=True, help="As --keep, and print a link to the console for this machine's browser.")
+@click.option(
+    "--engine",
+    default="heartbeat",
+    show_default=True,
+    help=f"The group layer: {' or '.join(sorted(demonstration.STACKS))}.",
+)
+def demo(keep: bool, console: bool, engine: str) -> int:
+    """Show a takeover: start a cluster on this machine, and kill its active node.
+
+    The cluster has three nodes and a web server with a floating address. The nodes are namespaces, so they do not change this machine or
+    its network. You need not be root where this system lets users have namespaces."""
+    fail_on_problem(own_root.enter(controls()))
+    return demonstration.show(engine, keep or console, console)

@@ -1,0 +1,28 @@
+"""`quorate engine`: switch between quorate's own heartbeats and Corosync."""
+
+from __future__ import annotations
+
+import click
+
+from quorate.model.settings import changes as change
+from quorate.tools.changes.cluster import ChangedCluster
+from quorate.tools.changes.proposal import Wishes, changing, propose
+from quorate.tools.failure import CommandFailed, Exit
+from quorate.tools.setup import corosync
+
+
+@click.command()
+@click.argument("name", type=click.Choice(["heartbeat", "corosync"]))
+@click.option(
+    "--files", is_flag=True, help="Only write corosync.conf and a key on this node. You copy them to the other nodes."
+)
+@changing
+def engine(cluster: ChangedCluster, wishes: Wishes, name: str, files: bool) -> int:
+    """Change between quorate's own heartbeats and Corosync on all nodes, while services run."""
+    following = change.engine_changed(cluster.agreed, name)
+    if files:
+        if name != "corosync":
+            raise CommandFailed(Exit.USAGE, "--files goes with corosync: the embedded engine needs only the key file")
+        return corosync.write(following.over(cluster.settings), None, wishes.force)
+    propose(cluster, wishes, following)
+    return Exit.OK

@@ -1,0 +1,42 @@
+"""`quorate takeover`: start the failover from a lost node now, or forbid it."""
+
+from __future__ import annotations
+
+import os
+
+import click
+
+from quorate.model.alerts import answers
+from quorate.model.messages import protocol
+
+from .alert import send_request
+from .wrapper import config_option
+
+
+def _word_and_node(context: click.Context, parameter: click.Parameter, given: tuple[str, str]) -> tuple[str, str]:
+    """Take the word and the node in either order: people say both."""
+    word, node = given if given[0] in answers.WORDS else given[::-1]
+    if word not in answers.WORDS:
+        raise click.BadParameter(f"say {' or '.join(answers.WORDS)}, and the node: quorate takeover now {given[0]}")
+    return word, node
+
+
+@click.command()
+@click.argument("said", nargs=2, metavar="now|no NODE", callback=_word_and_node)
+@click.option("--force", is_flag=True, help="Start it even if something shows that the node is alive.")
+@config_option
+def takeover(said: tuple[str, str], force: bool, config: str | None) -> int:
+    """Start the takeover of the lost NODE now, or forbid it (no).
+
+    Use it while the takeover waits for a time or for a decision. The last decision counts, until NODE boots again. It does not replace
+    fencing or an arbiter: they must still allow the takeover."""
+    word, node = said
+    request = protocol.TakeoverAsked(
+        serial=1,
+        request=f"takeover-{os.urandom(8).hex()}",
+        node=node,
+        word=word,
+        client="quorate takeover",
+        forced=force,
+    )
+    return send_request(config, request, f"{word}: taken to the log")

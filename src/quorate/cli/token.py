@@ -1,0 +1,120 @@
+"""`quorate token`: create, list and revoke the tokens with which programs use the console."""
+
+from __future__ import annotations
+
+import os
+import sys
+import time
+from typing import get_args
+
+import click
+
+from quorate.host.web.access import random_token, token_hash
+from quorate.model.messages import courier
+from quorate.model.secrets import Secret
+from quorate.model.state.console import DAY, TOKEN_NAME, TOKENS, Scope, Token, tokens_of
+from quorate.model.untrusted import decode_msgpack
+from quorate.tools.failure import CommandFailed, Exit
+from quorate.tools.peer_requests import ask_peers
+
+from .console import check_user, distribute, reporting_errors
+
+TOKEN_PREFIX = "qc_"
+
+
+DAYS_MAX = 3650
+
+
+@click.group()
+def token() -> None:
+    """Create, list and revoke the tokens of programs for the console."""
+
+
+@token.command()
+@click.argument("name")
+@click.option("--user", required=True, help="The program has the rights of this user.")
+@click.option(
+    "--scope", type=click.Choice(get_args(Scope)), default="read", show_default=True, help="Allow no more than this."
+)
+@click.option(
+    "--days", type=click.IntRange(1, DAYS_MAX), default=90, show_default=True, help="For how long the token is valid."
+)
+@reporting_errors
+def create(name: str, user: str, scope: Scope, days: int) -> int:
+    """Create the token NAME and print it. It cannot be shown again.
+
+    Programs send it as `Authorization: Bearer TOKEN`. The cluster keeps only a hash."""
+    if not TOKEN_NAME.fullmatch(name):
+        raise CommandFailed(
+            Exit.USAGE, f"{name!r} cannot be the name of a token: up to 63 letters, digits, _ and - are allowed"
+        )
+    check_user(user)
+    now = time.time_ns()
+    if any(each.name == name and each.ends_at > now // 10**9 for each in _tokens()):
+        raise CommandFailed(
+            Exit.EXISTS, f"There is a token {name} already; revoke it first: quorate token revoke {name}"
+        )
+    text = random_token(TOKEN_PREFIX)
+    made = Token(
+        name=name,
+        user=user,
+        scope=scope,
+        sha256=token_hash(text),
+        created_at=now // 10**9,
+        ends_at=now // 10**9 + days * DAY,
+    )
+    try:
+        distribute(made.secret(0))
+    except CommandFailed as failure:
+        if not _is_kept(made):
+            raise
+        click.echo(failure.message, err=True)  # it is made, and nobody could use it without its text
+    click.echo(
+        f"The token {name}, for {days} day{'s' if days > 1 else ''}. Keep it now: it is not shown again.", err=True
+    )
+    sys.stderr.flush()
+    click.echo(text)
+    return 0
+
+
+@token.command("list")
+@reporting_errors
+def list_() -> int:
+    """List the tokens: name, user, scope, and the day on which each ends."""
+    now = time.time()
+    for each in _tokens():
+        end = time.strftime("%Y-%m-%d", time.localtime(each.ends_at))
+        click.echo(
+            f"{each.name:<24} {each.user:<16} {each.scope:<10} {end}{'  (expired)' if each.ends_at <= now else ''}"
+        )
+    return 0
+
+
+@token.command()
+@click.argument("name")
+@reporting_errors
+def revoke(name: str) -> int:
+    """Revoke the token NAME, on all nodes."""
+    known = [each.name for each in _tokens()]
+    if name not in known:
+        raise CommandFailed(
+            Exit.NOSUCH, f"There is no token {name}" + (f"; there are {', '.join(known)}" if known else "")
+        )
+    distribute(Secret(resource=TOKENS, parameter=name, value=None, changed_at=0))
+    click.echo(f"The token {name} is revoked", err=True)
+    return 0
+
+
+def _tokens() -> tuple[Token, ...]:
+    node = ask_peers(os.environ, courier.AllSecrets(), ()).node
+    answer = ask_peers(os.environ, courier.AllSecrets(), (node,)).answers[node]
+    if answer.problem:
+        raise CommandFailed(Exit.ERROR, answer.problem)
+    return tokens_of(decode_msgpack(answer.data, list[Secret]))
+
+
+def _is_kept(made: Token) -> bool:
+    try:
+        return any(each.sha256 == made.sha256 for each in _tokens())
+    except CommandFailed:
+        return False
