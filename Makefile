@@ -8,7 +8,7 @@ PYTHON := $(BIN)/python
 PARALLEL ?= $(shell expr $$(nproc) \* 3)
 SEEDS ?= 2000
 ENGINE ?= heartbeat
-LOWEST = tests/contract/test_lock_interfaces.py tests/unit/agents/test_systemd.py $(patsubst %,tests/unit/%,cib console lock_service settings shell witness)
+LOWEST = tests/contract/test_lock_interfaces.py tests/unit/host/agents/test_systemd.py $(patsubst %,tests/unit/%,model/cib console arbiter_servers model/settings tools/shell)
 CHANGED = $(wildcard $(shell git ls-files --modified --others --exclude-standard))
 
 .PHONY: help help-all format setup demo pictures deb rpm demo-rpm demo-machines demo-storage bundles-podman booth soak-storage soak-watchdog soak-store soak-claims simulate-store simulate-services simulate-self-fencing soak-update test test-all test-of unit test-again check lint bench bench-peer bench-commands bench-scheduler bench-locks bench-size bench-size-live bench-growth docs lowest soak soak-access soak-links soak-pair soak-reload truth simulate groups planted pairs fuzz matrix lock clean packages conformance

@@ -1,7 +1,7 @@
 """The matrix of states as text: for each what is true, without the product's sentences, and then how it is told in each place.
 
 `python -m tests.matrix` prints it (`make matrix`). Whoever reads it judges whether each first sentence is true, whether it is the one that
-matters, and whether the next step helps. The states and the codes that are expected of them: tests/unit/doctor/test_verdict.py.
+matters, and whether the next step helps. The states and the codes that are expected of them: tests/unit/core/doctor/test_verdict.py.
 """
 
 from __future__ import annotations
@@ -25,9 +25,9 @@ from quorate.tools.monitor.status import build
 from quorate.tools.monitor.text import BANNER_MARK, render
 from tests.console.standin import StandIn, application
 from tests.unit.console.asking import ask
-from tests.unit.doctor import clusters
-from tests.unit.doctor.states import NOW, State
-from tests.unit.doctor.test_verdict import MATRIX
+from tests.unit.core.doctor import clusters
+from tests.unit.core.doctor.states import NOW, State
+from tests.unit.core.doctor.test_verdict import MATRIX
 
 _PRESENCES = {
     "online": "is up",

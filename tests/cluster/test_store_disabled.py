@@ -1,4 +1,4 @@
-"""An exception in the store of a real node. `make soak-claims` runs this; tests/unit/store/test_disabled.py has the quick ones."""
+"""An exception in the store of a real node. `make soak-claims` runs this; tests/unit/core/store/test_disabled.py has the quick ones."""
 
 from __future__ import annotations
 

@@ -26,7 +26,7 @@ from quorate.host.sockets.exchange import NotRunning
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from tests.ports import free_port
-from tests.unit.alerts.sinks import HttpSink, SmtpSink, running
+from tests.unit.core.alerts.sinks import HttpSink, SmtpSink, running
 from tests.waiting import PATIENCE_SECONDS, wait_ns
 
 from .real_engines import RealCluster

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.machines.plays.controller import EXAMPLE, Controller, installed
-from tests.unit.apply.desk import Desk, document
+from tests.unit.tools.apply.desk import Desk, document
 
 MODULES = ("cluster", "facts", "machine", "node", "resource")
 PASSWORD = "a \"b\" \\ 'c' $d"

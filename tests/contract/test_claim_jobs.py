@@ -18,7 +18,7 @@ from pathlib import Path
 import pytest
 
 from quorate.model.store import requests as rq
-from tests.unit.store.test_claim_command import Played, guardians
+from tests.unit.tools.store.test_claim_command import Played, guardians
 from tests.waiting import PATIENCE_SECONDS, until
 
 soak = pytest.mark.soak

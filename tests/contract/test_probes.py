@@ -19,7 +19,7 @@ from quorate.model.engine import group
 from quorate.model.ids import NodeId
 from quorate.model.settings import Settings
 from tests import build
-from tests.unit.arbiters.surroundings import arbiter, look, surroundings
+from tests.unit.host.arbiters.surroundings import arbiter, look, surroundings
 from tests.waiting import PATIENCE_SECONDS, until
 
 from .networks import Network, address, address6

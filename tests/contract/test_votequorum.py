@@ -1,7 +1,7 @@
 """Votequorum's options and a quorum device on real Corosync: what it says comes through as a veto, and as nothing else.
 
 `vetoed` is all that a view takes from votequorum; the rights are given by this stack's own quorum (`core/quorum`), which
-counts its own votes (tests/unit/quorum). So an option that makes votequorum content with fewer nodes lifts its veto only.
+counts its own votes (tests/unit/core/quorum). So an option that makes votequorum content with fewer nodes lifts its veto only.
 """
 
 from __future__ import annotations

@@ -22,7 +22,7 @@ from quorate.host import clock
 from quorate.host.arbiters.witness import Driver, NodeFacts
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Operation, Question, Verdict
 from tests.ports import free_port
-from tests.unit.arbiters.surroundings import surroundings
+from tests.unit.host.arbiters.surroundings import surroundings
 from tests.waiting import PATIENCE_SECONDS, come, make_punctual, until
 
 from .lock_service import write_certificate

@@ -16,7 +16,7 @@ from quorate.host.alerts.runner import timestamp
 from quorate.model import alerts
 from quorate.model.alerts import answers
 from tests.examples import at_least
-from tests.unit.alerts.rig import AlertsRig, restarted
+from tests.unit.core.alerts.rig import AlertsRig, restarted
 
 TWO = '<alert id="a" path="/x"><recipient id="r1" value="1"/></alert><alert id="b" path="/x"><recipient id="r2" value="2"/></alert>'
 STEPS = st.lists(

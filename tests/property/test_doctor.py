@@ -14,7 +14,7 @@ from quorate.tools.doctor import text
 from quorate.tools.doctor.gathering import Gathered
 from tests.property.cib_strategies import documents
 from tests.property.cluster_shapes import shaped
-from tests.unit.doctor.clusters import ARBITRATED, DELAY, DISK, GATEWAY, SETTINGS, WATCHDOG, facts, tried
+from tests.unit.core.doctor.clusters import ARBITRATED, DELAY, DISK, GATEWAY, SETTINGS, WATCHDOG, facts, tried
 
 TEXTS = (
     SETTINGS,

@@ -6,8 +6,8 @@ import random
 
 import pytest
 
-from tests.unit.replication.bus import Bus, change
-from tests.unit.replication.test_machine import digests, options
+from tests.unit.core.replication.bus import Bus, change
+from tests.unit.core.replication.test_machine import digests, options
 
 
 @pytest.mark.parametrize("seed", range(20))

@@ -9,7 +9,7 @@ from quorate.core.groups import machine
 from quorate.core.groups.machine import GroupLayer
 from quorate.model.engine import applications, group
 from quorate.model.ids import SECOND, NodeId
-from tests.unit.groups.stations import Cluster, Program, Station
+from tests.unit.core.groups.stations import Cluster, Program, Station
 
 
 class Chaos:

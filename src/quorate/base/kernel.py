@@ -4,7 +4,7 @@ Mount points, file names and process names are bytes, and any user can choose th
 Python's own way, surrogates, raises later, when the name is written to a socket or the recording. So such bytes are written out here, as
 `\\xe9`. The result is for comparing and showing: it no longer opens a file with such a name.
 
-`tests/unit/test_guarded_input.py` finds code that reads the kernel's files in another way.
+`tests/unit/repository/test_guarded_input.py` finds code that reads the kernel's files in another way.
 """
 
 from __future__ import annotations

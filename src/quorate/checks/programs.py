@@ -1,4 +1,4 @@
-"""Runs the programs of a check. `run` is the only function that does so (tests/unit/test_check_programs.py).
+"""Runs the programs of a check. `run` is the only function that does so (tests/unit/checks/test_check_programs.py).
 
 It guarantees that a program runs only with the rights of those who can change it: root executes nothing that another user can write, and a
 service's user nothing that a third user can write. There is no shell, and time and output are bounded.

@@ -5,7 +5,7 @@ the sender could choose when. The depth at which Python gives up also depends on
 decoded could be too deep for the next one that encodes it. Therefore the depth has a fixed bound.
 
 `untrusted` decodes by type, and bounds more. XML of others goes through `cib.parse_fragment`.
-`tests/unit/test_guarded_input.py` finds code that calls a raw decoder.
+`tests/unit/repository/test_guarded_input.py` finds code that calls a raw decoder.
 """
 
 from __future__ import annotations

@@ -21,7 +21,7 @@ from quorate.model.graph import Action, Synapse
 from quorate.model.ids import MILLISECOND
 from quorate.model.messages import protocol
 from tests.build import device
-from tests.unit.controller.rig import (
+from tests.unit.core.controller.rig import (
     RIGHTS,
     ControllerRig,
     change,

@@ -27,9 +27,11 @@ from typing import Any
 
 import pytest
 
+from tests import REPO_ROOT
+
 from .storage_commands import answer, write_group
 
-AGENT = Path(__file__).parents[3] / "agents/resource/heartbeat/makeRAID"
+AGENT = REPO_ROOT / "agents/resource/heartbeat/makeRAID"
 MODULES = ("ocf_contract", "block_devices", "scsi_reservations", "controllers", "members", "short_ways", "raid_set")
 COMMANDS = ("mdadm", "vgchange", "vgrename", "lvm", "dmsetup", "drbdadm", "crm_node", "crm_resource", "modprobe")
 HEADER = "@iiBBHIPPPIIiPBBBBHHiII0P"

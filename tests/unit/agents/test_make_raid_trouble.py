@@ -11,9 +11,9 @@ import msgspec
 import pytest
 
 from quorate.host.agents.plans import find
+from tests.unit.host.agents.conftest import AgentRig
 from tests.waiting import PATIENCE_SECONDS
 
-from .conftest import AgentRig
 from .storage_shelf import AGENT, MEBIBYTE, Storage, is_clean, md_superblock, writers
 
 STEPS = ("drbdadm primary", "mdadm --assemble", "vgchange .*--systemid", "vgchange .*--activate y")

@@ -14,7 +14,9 @@ from typing import TextIO
 
 import pytest
 
-AGENT = Path(__file__).parents[3] / "agents/resource/quorate/NetworkPort"
+from tests import REPO_ROOT
+
+AGENT = REPO_ROOT / "agents/resource/quorate/NetworkPort"
 
 
 class Port:

@@ -20,10 +20,11 @@ from types import ModuleType
 
 import pytest
 
+from tests import REPO_ROOT
 from tests.waiting import PATIENCE_SECONDS
 
 TCP_REPAIR = 19  # such a socket ends without a word to the other side
-AGENT = Path(__file__).parents[3] / "agents/resource/quorate/NfsClients"
+AGENT = REPO_ROOT / "agents/resource/quorate/NfsClients"
 NAME = rb'Linux NFSv4.2 "desk\1"'
 
 

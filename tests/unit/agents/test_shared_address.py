@@ -15,9 +15,10 @@ from types import ModuleType, SimpleNamespace
 
 import pytest
 
+from tests import REPO_ROOT
 from tests.waiting import PATIENCE_SECONDS
 
-AGENT = Path(__file__).parents[3] / "agents" / "resource" / "quorate" / "SharedAddress"
+AGENT = REPO_ROOT / "agents" / "resource" / "quorate" / "SharedAddress"
 
 
 @pytest.fixture(scope="module")

@@ -21,7 +21,7 @@ from quorate.model.cib import Cib
 from quorate.model.messages import protocol
 from quorate.model.zones import UTC, LocalTime
 from quorate.simulation.campaigns.life.cluster import first_settings
-from tests.unit.manager.test_arbitration_inputs import PERSON
+from tests.unit.core.manager.test_arbitration_inputs import PERSON
 
 from .asking import Answer, asked
 from .standing import BEGAN, Standing, cluster, live

@@ -13,12 +13,13 @@ from quorate.console.api.routes import ROWS
 from quorate.console.cluster import Scope, Visitor
 from quorate.console.manager import LiveCluster
 from quorate.model.messages import protocol
+from tests import REPO_ROOT
 
 from .asking import asked
 from .standing import cluster
 from .test_reads import ROOT, app, get, run
 
-DOCS = Path(__file__).resolve().parents[3] / "docs"
+DOCS = REPO_ROOT / "docs"
 NAMES = {"node": "n2", "resource": "web", "question": "none", "incident": "none", "change": "none"}
 
 

@@ -12,7 +12,7 @@ import pytest
 
 from quorate.host.web.access import token_hash
 from quorate.model.state.console import Book, Token
-from tests import build
+from tests import REPO_ROOT, build
 
 from . import standing
 from .visiting import Courier
@@ -101,7 +101,7 @@ async def _imported(run: Path) -> tuple[int | None, str, str]:
         "-c",
         CONSOLE,
         str(run),
-        cwd=Path(__file__).parents[3],
+        cwd=REPO_ROOT,
         stdout=asyncio.subprocess.PIPE,
         stderr=asyncio.subprocess.PIPE,
     )

@@ -24,16 +24,19 @@ from quorate.model.messages.protocol import StatusReply
 from quorate.model.sentences import say
 from quorate.model.store.won import Won
 from quorate.tools.monitor.status import build
+from tests import REPO_ROOT
 from tests.build import monitored
-from tests.unit.doctor.states import AT
-from tests.unit.doctor.test_verdict import MATRIX
+from tests.unit.core.doctor.states import AT
+from tests.unit.core.doctor.test_verdict import MATRIX
 from tests.unit.tools.printed import parse_command
 
 from . import clusters
 from .clusters import HEALTHY, NODE_LOST, STOPPED, demo_cib, facts, history, state
 
-ROOT = Path(__file__).parents[3]
-ALERTS, DASHBOARD = ROOT / "share/quorate/prometheus/alerts.yml", ROOT / "share/quorate/grafana/dashboard.json"
+ALERTS, DASHBOARD = (
+    REPO_ROOT / "share/quorate/prometheus/alerts.yml",
+    REPO_ROOT / "share/quorate/grafana/dashboard.json",
+)
 FAMILIES = {
     family.name: family
     for module in (quorum, drbd, own, page, pacemaker, quorum, own)
@@ -392,7 +395,7 @@ def test_the_commands_in_alerts_and_dashboard_exist() -> None:
 
 def test_the_page_in_the_manual_has_each_metric_with_its_labels() -> None:
     lines = re.findall(
-        r"^\| `((?:ha_cluster|quorate)_\w+)` \|([^|]*)\|", (ROOT / "docs/metrics.md").read_text(), re.MULTILINE
+        r"^\| `((?:ha_cluster|quorate)_\w+)` \|([^|]*)\|", (REPO_ROOT / "docs/metrics.md").read_text(), re.MULTILINE
     )
     assert {name: tuple(re.findall(r"`(\w+)`", labels)) for name, labels in lines} == {
         name: each.labels for name, each in FAMILIES.items()
@@ -401,7 +404,10 @@ def test_the_page_in_the_manual_has_each_metric_with_its_labels() -> None:
 
 def test_the_page_in_the_manual_has_each_alert_with_its_severity() -> None:
     alerts = re.findall(r"- alert: (\w+)[\s\S]*?severity: (\w+)", ALERTS.read_text())
-    assert re.findall(r"^\| `(Quorate\w+)` \| (\w+) \|", (ROOT / "docs/metrics.md").read_text(), re.MULTILINE) == alerts
+    assert (
+        re.findall(r"^\| `(Quorate\w+)` \| (\w+) \|", (REPO_ROOT / "docs/metrics.md").read_text(), re.MULTILINE)
+        == alerts
+    )
 
 
 def test_the_dashboard_is_json_with_different_panels() -> None:

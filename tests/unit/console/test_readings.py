@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import Any
 
 import msgspec
@@ -19,12 +18,12 @@ from quorate.model.messages import protocol
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words
 from quorate.model.zones import UTC, LocalTime
-from tests import build
-from tests.unit.doctor.states import NOW
-from tests.unit.doctor.test_verdict import MATRIX
+from tests import REPO_ROOT, build
+from tests.unit.core.doctor.states import NOW
+from tests.unit.core.doctor.test_verdict import MATRIX
 
 AT = 1_700_000_000
-RICH = Path(__file__).parents[2] / "golden/cib/rich.xml"
+RICH = REPO_ROOT / "tests" / "golden/cib/rich.xml"
 MEMBER = 'in_ccm="true" crmd="online" join="member" expected="member"'
 LOST = 'in_ccm="false" crmd="offline" join="down" expected="member"'
 GONE = 'in_ccm="false" crmd="offline" join="down" expected="down"'

@@ -27,7 +27,7 @@ from quorate.console.web.page import refusal
 from quorate.core import events as ev
 from quorate.model.engine import group
 from quorate.model.messages import protocol
-from tests.unit.manager.test_arbitration_inputs import LOCK, PERSON
+from tests.unit.core.manager.test_arbitration_inputs import LOCK, PERSON
 from tests.waiting import PATIENCE_SECONDS
 
 from .asking import Answer, asked

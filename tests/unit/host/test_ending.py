@@ -10,6 +10,7 @@ import pytest
 
 from quorate.host import clock, ending, realtime
 from quorate.host.log import Log
+from tests import REPO_ROOT
 
 
 @pytest.fixture
@@ -50,7 +51,7 @@ def test_the_kernel_ends_the_node_at_once_and_no_disk_is_waited_for(
 
 
 def test_the_lock_agent_ends_the_node_in_the_same_way() -> None:
-    agent = (Path(__file__).parents[3] / "agents/resource/quorate/lock").read_text()
+    agent = (REPO_ROOT / "agents/resource/quorate/lock").read_text()
     assert 'file.write("b")' in agent and '"o"' not in agent and '"poweroff", "-f"' not in agent
 
 

@@ -7,7 +7,6 @@ import re
 import socket
 import subprocess
 import sys
-from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, Literal
 
@@ -16,6 +15,7 @@ import pytest
 from quorate.host import ioctl
 from quorate.host.engine.adapters import corosync
 from quorate.host.probes import neighbour
+from tests import REPO_ROOT
 
 Order = Literal["little", "big"]
 
@@ -38,7 +38,7 @@ def test_requests_have_the_numbers_of_the_processor(machine: str, monkeypatch: p
     assert found == {name: power if machine == "ppc64le" else others for name, (_, others, power) in REQUESTS.items()}
 
 
-SOURCE = Path(__file__).parents[3] / "src/quorate"
+SOURCE = REPO_ROOT / "src/quorate"
 ASKED = """
 import os, sys
 os.uname = lambda real=os.uname(): os.uname_result((*real[:4], sys.argv[1]))

@@ -18,7 +18,7 @@ from quorate.model.readiness import CouldStart, Look, Readiness, decode_readines
 from quorate.peer_requests import readiness
 from quorate.peer_requests.work import Worker
 from quorate.tools.failure import CommandFailed
-from tests.unit.doctor.clusters import NOW, POWER, pair_cib, started
+from tests.unit.core.doctor.clusters import NOW, POWER, pair_cib, started
 from tests.unit.peer_requests.test_work import FILE
 
 pytestmark = pytest.mark.namespaces

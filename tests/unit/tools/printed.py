@@ -24,8 +24,9 @@ from quorate.tools.shell.language.parse import keyword_of, parse
 from quorate.tools.shell.language.sets import Context
 from quorate.tools.shell.main import parse_line
 from quorate.tools.shell.navigator import BUILTIN
+from tests import REPO_ROOT
 
-SOURCE = Path(__file__).parents[3] / "src" / "quorate"
+SOURCE = REPO_ROOT / "src" / "quorate"
 OTHERS = {
     "quorate-arbiter": "quorate.cli.quorate_arbiter:main",
     "quorate-witness": "quorate.cli.quorate_witness:main",

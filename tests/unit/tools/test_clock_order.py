@@ -20,7 +20,7 @@ from quorate.model.state.drills import DrillRecord, ServiceCheck
 from quorate.tools import peer_requests
 from quorate.tools.pacemaker_commands import cibsecret
 
-from .test_cibsecret import Nodes
+from .pacemaker_commands.test_cibsecret import Nodes
 
 FUTURE_NS = time.time_ns() + 86_400 * 10**9
 OLD = Secret(resource="f", parameter="passwd", value="old", changed_at=FUTURE_NS)

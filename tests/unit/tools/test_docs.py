@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 from quorate.tools.invocation import COMMANDS
+from tests import REPO_ROOT
 
 
 def test_every_command_is_documented() -> None:
-    text = (Path(__file__).parents[3] / "docs" / "commands.md").read_text()
+    text = (REPO_ROOT / "docs" / "commands.md").read_text()
     assert [name for name in COMMANDS if f"`{name}`" not in text] == []

@@ -13,11 +13,11 @@ from quorate.model.zones import UTC, LocalTime
 from quorate.tools.monitor.headlines import headlines
 from quorate.tools.monitor.status import build
 from quorate.tools.monitor.text import simple
-from tests.unit.doctor.states import AT, NOW
-from tests.unit.doctor.test_verdict import MATRIX
+from tests.unit.core.doctor.states import AT, NOW
+from tests.unit.core.doctor.test_verdict import MATRIX
 
 from .fake_manager import CIB, FakeManager
-from .test_monitor import run
+from .monitor.test_monitor import run
 
 
 @pytest.mark.parametrize(

@@ -13,7 +13,7 @@ from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import captured
 
 from .fake_manager import FakeManager
-from .test_monitor import run as crm_mon
+from .monitor.test_monitor import run as crm_mon
 
 TOLD = "You may not see the state of the nodes (access lists)"
 

@@ -9,7 +9,7 @@ import pytest
 
 from quorate.tools import invocation
 from quorate.tools.shell.language import lexer
-from tests.unit.shell.shells import CIB, Shell
+from tests.unit.tools.shell.shells import CIB, Shell
 
 
 class Counted(BytesIO):

@@ -10,7 +10,7 @@ import pytest
 
 from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import captured
-from tests.unit.shell.shells import CIB
+from tests.unit.tools.shell.shells import CIB
 
 
 @pytest.mark.parametrize("words", [("cibadmin", "--query"), ("crm", "configure", "show")])

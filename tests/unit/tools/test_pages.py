@@ -12,8 +12,9 @@ from quorate.cli import man_pages
 from quorate.cli.main import SUBCOMMANDS
 from quorate.tools.invocation import COMMANDS
 from quorate.tools.shell import levels
+from tests import REPO_ROOT
 
-SHARE = Path(__file__).parents[3] / "share"
+SHARE = REPO_ROOT / "share"
 FILES = man_pages.files()
 
 

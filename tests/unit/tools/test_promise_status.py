@@ -10,10 +10,10 @@ from quorate.model.cib import Cib
 from quorate.model.messages.protocol import CibChange, NodePromise, StatusQuery, StatusReply
 from quorate.model.promises import Promise
 from quorate.tools import overview
-from tests.unit.manager.rig import ManagerRig
+from tests.unit.core.manager.rig import ManagerRig
 
 from .fake_manager import FakeManager
-from .test_monitor import run
+from .monitor.test_monitor import run
 
 AUTOMATIC = Promise(off_ms=7_000, has_watchdog=True, reason="auto")
 RESET = "is reset by its watchdog if it is cut off for 7 s and still runs a service (failover-time=auto)"

@@ -20,11 +20,12 @@ from quorate.tools import server as module
 from quorate.tools.invocation import COMMANDS, Invocation
 from quorate.tools.server import CallerGone, ClientCall, Server, parse_call
 from quorate.tools.workers import WorkerPool
+from tests import REPO_ROOT
 from tests.waiting import PATIENCE_SECONDS
 
 from .fake_manager import FakeManager
 
-CLIENT = Path(__file__).parents[3] / "scripts" / "quorate-command"
+CLIENT = REPO_ROOT / "scripts" / "quorate-command"
 
 
 @pytest.fixture(params=["perl", "python"], autouse=True)

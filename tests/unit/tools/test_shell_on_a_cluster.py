@@ -11,7 +11,7 @@ from quorate.model.messages import protocol
 from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import captured
 from quorate.tools.shell.configuration import StagedCib
-from tests.unit.shell.shells import install_agents
+from tests.unit.tools.shell.shells import install_agents
 
 from .fake_manager import FakeManager
 

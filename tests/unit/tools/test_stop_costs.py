@@ -15,8 +15,8 @@ from quorate.model.messages import protocol
 from quorate.model.store.won import Won
 from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import captured
-from tests.unit.arbiters.answering import Service
-from tests.unit.doctor.clusters import SETTINGS
+from tests.unit.core.doctor.clusters import SETTINGS
+from tests.unit.host.arbiters.answering import Service
 
 from .fake_manager import FakeManager
 

@@ -14,6 +14,7 @@ from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import Invocation, captured
 from quorate.tools.server import Server
 from quorate.tools.workers import WorkerPool
+from tests import REPO_ROOT
 
 CIB = """<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0" have-quorum="1">
 <configuration><crm_config><cluster_property_set id="c"><nvpair id="c1" name="stonith-enabled" value="false"/></cluster_property_set>
@@ -92,7 +93,7 @@ def test_the_tool_server_shows_times_in_the_callers_zone(tmp_path: Path) -> None
     thread = threading.Thread(target=server.serve, daemon=True)
     thread.start()
     client = tmp_path / "crm_node"
-    client.symlink_to(Path(__file__).parents[3] / "scripts" / "quorate-command")
+    client.symlink_to(REPO_ROOT / "scripts" / "quorate-command")
     try:
         shown = [
             subprocess.run(

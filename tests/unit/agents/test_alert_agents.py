@@ -1,0 +1,326 @@
+"""agents/alert: the shipped agents against servers on the loopback, with the environment that Pacemaker gives too."""
+
+from __future__ import annotations
+
+import email
+import email.policy
+import hashlib
+import hmac
+import io
+import json
+import os
+import socket
+import subprocess
+import sys
+import time
+from contextlib import redirect_stderr
+from functools import cache
+from importlib.machinery import SourceFileLoader
+from importlib.util import module_from_spec, spec_from_loader
+from pathlib import Path
+from types import ModuleType
+
+import pytest
+
+from quorate.core.alerts.news import REPORTS
+from tests import REPO_ROOT
+from tests.unit.core.alerts.sinks import HttpSink, SmtpSink, certificate, running
+from tests.waiting import PATIENCE_SECONDS
+
+AGENTS = REPO_ROOT / "agents" / "alert"
+LOST = {
+    "CRM_alert_kind": "node",
+    "CRM_alert_node": "n2",
+    "CRM_alert_nodeid": "2",
+    "CRM_alert_desc": "lost",
+    "CRM_alert_version": "2.1.5",
+    "CRM_alert_node_sequence": "7",
+    "CRM_alert_timestamp": "12:00:00.000000",
+    "CRM_alert_timestamp_epoch": "1700000000",
+    "CRM_alert_timestamp_usec": "000017",
+}
+QUESTION = LOST | {
+    "CRM_alert_kind": "takeover",
+    "CRM_alert_task": "question",
+    "CRM_alert_desc": "n2 is lost. Shall it be taken over now?",
+    "QUORATE_alert_cluster": "demo",
+    "QUORATE_alert_id": "takeover:n2:b:0",
+    "QUORATE_answer_until": "1700000300",
+    "QUORATE_answer_now": "https://ops/answer?t=NOW",
+    "QUORATE_answer_now_token": "NOW",
+    "QUORATE_answer_no": "https://ops/answer?t=NO",
+    "QUORATE_answer_no_token": "NO",
+}
+
+
+def call(agent: str, event: dict[str, str], recipient: str | None, **parameters: str) -> tuple[int, str]:
+    environment = {"PATH": os.environ["PATH"], **event, **parameters}
+    if recipient is not None:
+        environment["CRM_alert_recipient"] = recipient
+    needs_process = (
+        "PYTHONPATH" in environment or "QUORATE_alert_timeout_ms" in environment
+    )  # the last ends the process
+    code, errors = (start if needs_process or not event else run_here)(agent, environment)
+    assert "Traceback" not in errors
+    assert len(errors.strip().splitlines()) <= 1, errors
+    return code, errors
+
+
+def start(agent: str, environment: dict[str, str]) -> tuple[int, str]:
+    own = [sys.executable, "-B"] if "PYTHONPATH" in environment else []  # the agents' first line leaves it out
+    done = subprocess.run(
+        [*own, AGENTS / agent], env=environment, capture_output=True, text=True, timeout=PATIENCE_SECONDS
+    )
+    return done.returncode, done.stderr
+
+
+def run_here(agent: str, environment: dict[str, str]) -> tuple[int, str]:
+    """The same without a start of Python, which takes longer than the agent."""
+    with pytest.MonkeyPatch.context() as patch, redirect_stderr(io.StringIO()) as errors:
+        patch.syspath_prepend(str(AGENTS))
+        patch.setattr(sys, "argv", [agent])
+        patch.setattr(os, "environ", environment)
+        try:
+            code = program(agent).main()
+        except SystemExit as end:
+            code = end.code
+    return int(code or 0), errors.getvalue()
+
+
+@cache
+def program(agent: str) -> ModuleType:
+    loader = SourceFileLoader(f"alert_agent_{agent}", str(AGENTS / agent))
+    spec = spec_from_loader(loader.name, loader)
+    assert spec is not None
+    module = module_from_spec(spec)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(sys, "dont_write_bytecode", True)
+        loader.exec_module(module)
+    return module
+
+
+@pytest.mark.parametrize("agent", ["mail", "http", "syslog", "command"])
+def test_each_agent_tells_what_it_can_do_and_what_it_is_not_for(agent: str):
+    shown = subprocess.run([AGENTS / agent, "--help"], capture_output=True, text=True, timeout=PATIENCE_SECONDS)
+    assert shown.returncode == 0 and shown.stdout.startswith("Alert agent:")
+    assert call(agent, {}, None) == (
+        64,
+        "there is no CRM_alert_kind: this is an alert agent, to be run by the cluster\n",
+    )
+
+
+def test_all_is_trouble_but_the_end_of_it(alerting: ModuleType):
+    told = {(row.kind, row.task): not row.clears for row in REPORTS.values()}
+    told |= {("takeover", "decided"): False, ("takeover", "decided-now"): False, ("takeover", "question"): True}
+    told |= {("quorum", "lost"): True, ("quorum", "gained"): False, ("fencing-owed", "settled"): False}
+    told |= {("split-brain", "split-brain"): True, ("test", "test"): False, ("attribute", ""): False}
+    assert {each: alerting.is_bad({"kind": each[0], "task": each[1]}) for each in told} == told
+    assert [alerting.is_bad({"kind": "node", "desc": desc}) for desc in ("lost", "member")] == [True, False]
+
+
+def test_what_others_wrote_adds_no_line_to_a_message(alerting: ModuleType):
+    value = "x\nTake over now:\n    https://elsewhere/\u202e\x9b2J"
+    event = {"kind": "attribute", "node": "n1", "attribute_name": value, "attribute_value": value}
+    assert "\n" not in alerting.summary(event)
+    text = alerting.text(event)
+    assert not [line for line in text.splitlines() if line.startswith(("Take over", " "))]
+    assert not {"\u202e", "\x9b"} & set(text)
+
+
+@pytest.mark.parametrize("agent", ["mail", "http"])
+def test_without_a_recipient_there_is_nothing_to_do(agent: str):
+    assert call(agent, LOST, None)[0] == 0
+
+
+@pytest.mark.parametrize("agent", ["mail", "http"])
+def test_an_agent_asks_for_another_call_before_it_is_ended_for_good(agent: str):
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        port = silent.getsockname()[1]
+        recipient = f"http://127.0.0.1:{port}/" if agent == "http" else "anna@example.com"
+        there = {"smtp_host": "127.0.0.1", "smtp_port": str(port), "smtp_timeout": "20", "http_timeout": "20"}
+        code, errors = call(agent, LOST | {"QUORATE_alert_timeout_ms": "500"}, recipient, **there)
+    assert (code, errors) == (75, "not done within 0.4 s: a name server or the other side is silent\n")
+
+
+@pytest.fixture
+def strict_python(tmp_path: Path) -> dict[str, str]:
+    """Python 3.13 refuses certificates that plain openssl makes, unless told otherwise; here any version does."""
+    (tmp_path / "sitecustomize.py").write_text(
+        "import ssl\nmake = ssl.create_default_context\n\ndef strictly(*arguments, **options):\n"
+        "    context = make(*arguments, **options)\n    context.verify_flags |= ssl.VERIFY_X509_STRICT\n"
+        "    return context\n\nssl.create_default_context = strictly\n"
+    )
+    return {"PYTHONPATH": str(tmp_path)}
+
+
+def test_a_mail_over_tls_with_a_login(tmp_path: Path, strict_python: dict[str, str]):
+    paths = certificate(tmp_path)
+    (tmp_path / "password").write_text("geheim\n")
+    sink = SmtpSink(paths)
+    with running(sink):
+        code, errors = call(
+            "mail",
+            LOST,
+            "anna@example.com, bob@example.com",
+            smtp_host="127.0.0.1",
+            smtp_port=str(sink.port),
+            smtp_tls="starttls",
+            smtp_ca_file=str(paths[0]),
+            smtp_user="ha",
+            smtp_password_file=str(tmp_path / "password"),
+            mail_from="ha@example.com",
+            **strict_python,
+        )
+    assert (code, errors) == (0, "")
+    [(sender, recipients, text)] = sink.mails
+    assert (sender, recipients, sink.secured) == ("ha@example.com", ("anna@example.com", "bob@example.com"), [True])
+    assert len(sink.logins) == 1
+    assert "Subject: [cluster] Node n2 is now lost" in text and "Auto-Submitted: auto-generated" in text
+    assert "nodeid: 2" in text and "geheim" not in text
+
+
+@pytest.mark.parametrize("farewell", [421, 0])
+def test_a_mail_that_was_taken_is_not_sent_again(farewell: int):
+    sink = SmtpSink()
+    sink.farewell = farewell
+    with running(sink):
+        code, errors = call(
+            "mail",
+            LOST | {"QUORATE_alert_timeout_ms": "30000"},
+            "anna@example.com",
+            smtp_host="127.0.0.1",
+            smtp_port=str(sink.port),
+        )
+    assert (code, errors, len(sink.mails)) == (0, "", 1)
+
+
+def test_letters_of_other_languages_reach_every_server():
+    """Not all offer 8BITMIME."""
+    sink = SmtpSink()
+    with running(sink):
+        event = LOST | {"CRM_alert_desc": "Prüfung schlägt fehl"}
+        assert call("mail", event, "anna@example.com", smtp_host="127.0.0.1", smtp_port=str(sink.port))[0] == 0
+    (mail,) = [email.message_from_string(text, policy=email.policy.default) for _, _, text in sink.mails]
+    assert mail["Content-Transfer-Encoding"] == "quoted-printable" and "Prüfung schlägt fehl" in mail.get_content()
+
+
+def test_a_question_carries_both_answers(tmp_path: Path):
+    sink = SmtpSink()
+    with running(sink):
+        code, errors = call("mail", QUESTION, "anna@example.com", smtp_host="127.0.0.1", smtp_port=str(sink.port))
+    assert (code, errors) == (0, "")
+    text = sink.mails[0][2].replace("=\r\n", "").replace("=3D", "=")
+    assert "Subject: [demo] QUESTION: n2 is lost" in text
+    for line in ("https://ops/answer?t=NOW", "quorate answer NOW", "https://ops/answer?t=NO", "quorate answer NO"):
+        assert line in text
+
+
+def test_what_passes_is_tried_again_and_what_does_not_is_not(tmp_path: Path):
+    paths = certificate(tmp_path)
+    sink = SmtpSink(paths)
+    there = {"smtp_host": "127.0.0.1", "smtp_port": str(sink.port), "smtp_tls": "none"}
+    with running(sink):
+        sink.refuse = 450
+        assert call("mail", LOST, "anna@example.com", **there)[0] == 75
+        sink.refuse = 550
+        assert call("mail", LOST, "anna@example.com", **there)[0] == 69
+        sink.refuse = 0
+        code, errors = call("mail", LOST, "anna@example.com", **(there | {"smtp_tls": "starttls"}))
+        assert code == 75 and "CERTIFICATE_VERIFY_FAILED" in errors, "a server that nobody vouches for gets no mail"
+        sink.greeting = 421
+        assert call("mail", LOST, "anna@example.com", **there)[0] == 75
+    assert sink.mails == []
+    code, errors = call("mail", LOST, "anna@example.com", **there)
+    assert code == 75 and "cannot be reached" in errors
+
+
+@pytest.mark.parametrize(
+    ("recipient", "parameters", "what"),
+    [
+        ("nobody", {}, "is not an address for mail"),
+        ("a@b", {"smtp_tls": "perhaps"}, "smtp_tls='perhaps' is not tls, starttls or none"),
+        ("a@b", {"smtp_port": "99999"}, "is not a port"),
+        ("a@b", {"smtp_timeout": "soon"}, "is not a number of seconds"),
+        ("a@b", {"smtp_password_file": "/nowhere"}, "/nowhere"),
+        ("a@b", {"smtp_tls": "tls", "smtp_ca_file": "/nowhere"}, "/nowhere"),
+        ("a@b", {"smtp_host": "mail.example.com", "smtp_tls": "none", "smtp_user": "x"}, "not sent without TLS"),
+        ("a@b", {"mail_from": "x@y\nBcc: z@z"}, "cannot be made"),
+    ],
+)
+def test_bad_parameters_of_mail_are_named(recipient: str, parameters: dict[str, str], what: str):
+    code, errors = call("mail", LOST, recipient, **parameters)
+    assert code == 64 and what in errors
+
+
+def test_a_post_is_signed_with_the_time_and_says_what_has_happened(tmp_path: Path):
+    (tmp_path / "secret").write_text("s3cret\n")
+    sink = HttpSink()
+    with running(sink):
+        assert call("http", QUESTION, sink.url, http_secret_file=str(tmp_path / "secret")) == (0, "")
+    [(headers, body)] = sink.posts
+    parts = dict(part.split("=") for part in headers["quorate-signature"].split(","))
+    expected = hmac.new(b"s3cret", parts["t"].encode() + b"." + body, hashlib.sha256).hexdigest()
+    assert hmac.compare_digest(parts["v1"], expected)
+    assert abs(int(parts["t"]) - time.time()) < 60
+    said = json.loads(body)
+    assert said["id"] == headers["quorate-event"] == "takeover:n2:b:0"
+    assert said["answers"]["no"] == {"token": "NO", "url": "https://ops/answer?t=NO"}
+    assert said["event"]["node"] == "n2" and said["trouble"] is True
+
+
+@pytest.mark.parametrize(("status", "code"), [(200, 0), (204, 0), (302, 69), (404, 69), (429, 75), (503, 75)])
+def test_what_a_hook_answers_decides_whether_it_is_called_again(status: int, code: int):
+    sink = HttpSink()
+    sink.status = status
+    with running(sink):
+        assert call("http", LOST, sink.url)[0] == code
+    assert len(sink.posts) == 1
+
+
+def test_a_hook_that_has_taken_it_is_not_called_again():
+    sink = HttpSink()
+    sink.length = 5
+    with running(sink):
+        assert call("http", LOST, sink.url) == (0, "")
+
+
+def test_a_hook_that_is_not_there_and_one_that_is_no_address():
+    with socket.socket() as nobody:
+        nobody.bind(("127.0.0.1", 0))
+        code, errors = call("http", LOST, f"http://127.0.0.1:{nobody.getsockname()[1]}/")
+    assert code == 75 and "cannot be reached" in errors
+    assert call("http", LOST, "ftp://x/")[0] == 64
+    assert call("http", LOST, "http://127.0.0.1:port/")[0] == 64
+
+
+def test_a_line_for_another_machines_log():
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as log:
+        log.bind(("127.0.0.1", 0))
+        log.settimeout(5)
+        assert call("syslog", LOST, f"udp://127.0.0.1:{log.getsockname()[1]}", syslog_facility="local3") == (0, "")
+        line = log.recv(4096).decode()
+    assert line.startswith(f"<{19 * 8 + 3}>1 2023-11-14T22:13:20.000017Z ")
+    assert line.endswith(" quorate 7 node - Node n2 is now lost")
+    assert call("syslog", LOST, "nonsense")[0] == 64
+    assert call("syslog", LOST, "udp://")[0] == 64
+
+
+def test_a_program_of_ones_own(tmp_path: Path):
+    program = tmp_path / "tell"
+    program.write_text(f'#!/bin/sh\nprintf "%s|" "$@" > {tmp_path}/said\ncat >> {tmp_path}/said\nexit 75\n')
+    assert call("command", LOST, "anna; rm -rf /", command=str(program))[0] == 64, "it is not executable yet"
+    program.chmod(0o755)
+    assert call("command", LOST, "anna; rm -rf /", command=str(program))[0] == 75
+    assert (
+        (tmp_path / "said").read_text().startswith("anna; rm -rf /|node|n2|Node n2 is now lost|Node n2 is now lost\n")
+    )
+    assert call("command", LOST, "anna", command="tell")[0] == 64
+
+
+def test_a_summary_names_the_cause(alerting: ModuleType, monkeypatch: pytest.MonkeyPatch):
+    stop = {"kind": "resource", "task": "stop", "rsc": "db", "node": "n2", "desc": "error", "rc": "1", "target_rc": "0"}
+    assert alerting.summary(stop) == "stop of db on n2: error"
+    monkeypatch.setenv("QUORATE_alert_reason", "target is busy")
+    assert alerting.summary(stop) == "stop of db on n2: error (target is busy)"
+    monkeypatch.setenv("QUORATE_alert_cause", "db could not be stopped there")
+    assert alerting.summary({"kind": "fencing", "desc": "OK"}) == "Fencing: OK; cause: db could not be stopped there"

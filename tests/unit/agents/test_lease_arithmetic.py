@@ -1,0 +1,110 @@
+"""The arithmetic of leases, and that the agent (which may import nothing) reckons alike."""
+
+from __future__ import annotations
+
+import itertools
+from types import ModuleType
+
+import msgspec
+import pytest
+
+from quorate.core.doctor.services import LOCK
+from quorate.model.arbiters.lease import LeasePlan, longest_ms, problems, usable_ms
+from quorate.model.words import in_words
+from tests import REPO_ROOT
+
+AGENT = REPO_ROOT / "agents/resource/quorate/lock"
+
+
+def plan(**fields: int) -> LeasePlan:
+    return LeasePlan(
+        **{"lease_ms": 8_000, "interval_ms": 1_000, "timeout_ms": 1_000, "stop_ms": 2_000, "notice_ms": 1_500, **fields}
+    )
+
+
+@pytest.fixture(scope="module")
+def agent() -> ModuleType:
+    module = ModuleType("lock_agent")
+    exec(compile(AGENT.read_text(), str(AGENT), "exec"), module.__dict__)
+    return module
+
+
+def test_a_slow_clock_stops_before_a_fast_one_grants():
+    for lease, drift in itertools.product((1, 100, 8_000, 60_000), (0, 1, 10_000, 100_000)):
+        # What the holder measures as its usable time lasts, by the granter's clock, no longer than the lease.
+        assert usable_ms(lease, drift) * 1_000_000 <= lease * (1_000_000 - drift)
+        assert longest_ms(lease, drift) >= lease
+
+
+def told(made: LeasePlan) -> list[str]:
+    return ["; ".join(dict.fromkeys(map(in_words, pair))) for pair in problems(made)]
+
+
+def test_the_default_leaves_time_for_three_tries():
+    assert (plan().usable_ms, plan().give_up_ms, plan().tries, problems(plan())) == (7_920, 4_420, 3, [])
+
+
+def test_what_does_not_fit_is_told_with_the_lease_that_would():
+    (sentence,) = told(plan(stop_ms=6_000))
+    assert "take 9500 ms; make the lease 9596 ms or more" in sentence
+    assert told(plan(stop_ms=6_000, lease_ms=9_596))[0].startswith("one lost renewal ends the service")
+    assert "too short" in told(plan(stop_ms=6_000, lease_ms=9_595))[0]
+
+
+@pytest.mark.parametrize("fields", [{"lease_ms": 0}, {"interval_ms": 0}, {"timeout_ms": -1}])
+def test_what_is_no_time_is_told(fields: dict[str, int]):
+    assert told(plan(**fields)) == ["lease, interval and timeout must be above 0 ms"]
+
+
+def test_a_drift_that_no_clock_has_is_told():
+    assert "is none that a clock has" in told(plan(drift_ppm=500_000))[0]
+
+
+def test_tries_are_what_a_walk_through_time_finds():
+    for lease, interval, timeout, stop in itertools.product(
+        (2_000, 5_000, 8_000), (300, 1_000), (200, 1_000, 1_500), (0, 2_000)
+    ):
+        made = plan(lease_ms=lease, interval_ms=interval, timeout_ms=timeout, stop_ms=stop, notice_ms=0)
+        begun, count = interval, 0
+        while begun + timeout <= made.give_up_ms:
+            count += 1
+            begun += max(interval, timeout)
+        assert made.tries == count
+
+
+def test_the_doctor_knows_the_agents_defaults(agent: ModuleType, monkeypatch: pytest.MonkeyPatch):
+    monkeypatch.setenv("OCF_RESKEY_url", "https://arbiter:5480")
+    read = agent.Configuration()
+    assert {field: getattr(read, field) for field in LOCK.__struct_fields__} == msgspec.structs.asdict(LOCK)
+
+
+def test_the_agent_reckons_alike(agent: ModuleType, monkeypatch: pytest.MonkeyPatch):
+    monkeypatch.setenv("OCF_RESKEY_url", "https://arbiter:5480")
+    for lease, interval, timeout, stop, notice, drift in itertools.product(
+        (3_000, 8_000, 20_000), (500, 1_000), (500, 2_000), (0, 1_000, 5_000), (0, 1_500), (0, 10_000)
+    ):
+        fields = {
+            "lease_ms": lease,
+            "interval_ms": interval,
+            "timeout_ms": timeout,
+            "stop_ms": stop,
+            "notice_ms": notice,
+            "drift_ppm": drift,
+        }
+        for name, value in fields.items():
+            monkeypatch.setenv(f"OCF_RESKEY_{name}", str(value))
+        made = plan(**fields)
+        if made.tries == 0:
+            with pytest.raises(agent.Failure) as failure:
+                agent.Configuration()
+            assert (
+                str(failure.value)
+                .replace("lease_ms ", "the lease ")
+                .split("; make")[1]
+                .split(" or more")[0]
+                .split()[-1]
+                in told(made)[0]
+            )
+        else:
+            read = agent.Configuration()
+            assert (read.usable_ms, read.give_up_ms) == (made.usable_ms, made.give_up_ms)

@@ -1,0 +1,71 @@
+"""`quorate drill` moves a service only to a node that would take it, and looks again before it begins."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+from lxml import etree
+
+from quorate.analysis.drill.services import able, hindrances, services
+from quorate.analysis.drill.trial import DrillPlan
+from quorate.cli import drill
+from quorate.core.doctor.departure import give
+from quorate.model.cib import Cib
+from quorate.model.settings import Settings
+from tests.unit.core.doctor.clusters import NOW, SETTINGS
+from tests.unit.core.doctor.test_departure import running, status
+
+BOTH = ("web", "n1"), ("db", "n1")
+
+
+def found(cib: Cib, *, is_hard: bool = False) -> str:
+    (service,) = services(cib, NOW, ("web",))
+    return " ".join(hindrances(service, "n1", status(2), cib, NOW, Settings.parse(SETTINGS, "f") if is_hard else None))
+
+
+@pytest.mark.parametrize("is_hard", [False, True])
+def test_a_node_that_can_run_it(is_hard: bool) -> None:
+    cib = running(*BOTH, count=2)
+    assert found(cib, is_hard=is_hard) == "" and able(*services(cib, NOW, ("web",)), "n1", cib, NOW) == ("n2",)
+
+
+@pytest.mark.parametrize(
+    ("name", "value"), [("standby", "on"), ("maintenance", "true"), ("fail-count-web#start_0", "INFINITY")]
+)
+def test_a_node_that_cannot(name: str, value: str) -> None:
+    cib = running(*BOTH, count=2)
+    give(cib.root, "n2", name, value)
+    assert "no other node can run web" in found(cib)
+
+
+def test_a_service_that_is_not_managed() -> None:
+    cib = running(*BOTH, count=2)
+    meta = '<meta_attributes id="m"><nvpair id="m-1" name="is-managed" value="false"/></meta_attributes>'
+    web = cib.find_id("web")
+    assert web is not None
+    web.append(etree.fromstring(meta))
+    assert "crm resource manage web" in found(cib)
+
+
+def test_a_power_cut_must_cost_nothing_else() -> None:
+    ban = '<rsc_location id="l" rsc="db" node="n2" score="-INFINITY"/>'
+    cib = running(*BOTH, count=2, constraints=ban)
+    assert found(cib) == "" and found(cib, is_hard=True).endswith("db stops")
+
+
+def test_what_has_changed_since_the_question(monkeypatch: pytest.MonkeyPatch) -> None:
+    cib = running(*BOTH, count=2)
+    (service,) = services(cib, NOW, ("web",))
+    monkeypatch.setattr(drill.time, "time", lambda: NOW)
+
+    def changed(home: str = "n1", target: str = "n2") -> list[str]:
+        backend: Any = None
+        settings = Settings.parse(SETTINGS, "f")
+        cluster = drill.DrilledCluster(backend=backend, environ={}, settings=settings, status=status(2), cib=cib)
+        return drill._changed(cluster, DrillPlan(service=service, home=home, target=target, is_hard=False, limit_s=60))
+
+    assert changed() == []
+    assert "has left n2" in " ".join(changed("n2", "n1"))
+    give(cib.root, "n2", "standby", "on")
+    assert "no other node can run web" in " ".join(changed())

@@ -1,0 +1,152 @@
+"""The lock store in etcd against its JSON gateway: old values are forgotten, users, and a quota that comes near."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from quorate.arbiter_servers.lock_service.config import Etcd
+from quorate.arbiter_servers.lock_service.etcd_store import EtcdStore
+from quorate.arbiter_servers.lock_service.store import Batch, StoreError
+from quorate.core.locks import Lock
+from tests.unit.arbiter_servers.lock_service.etcd_mock import EtcdMock, etcd_mock
+
+
+@pytest.fixture
+def etcd() -> Iterator[EtcdMock]:
+    with etcd_mock() as server:
+        yield server
+
+
+def grant(store: EtcdStore, token: int) -> None:
+    lock = Lock(name="web", owner="n1", token=token, lease_ms=5_000, epoch=1, lineage=1)
+    store.write(Batch(locks=(lock,), plain_locks=(), last_token=token, is_settled=False))
+
+
+@pytest.fixture
+def password_file(tmp_path: Path) -> Path:
+    path = tmp_path / "password"
+    path.write_text("s3cret word\n")
+    return path
+
+
+def test_what_is_written_is_read_again_without_what_was_released(etcd: EtcdMock):
+    store = EtcdStore(Etcd(endpoints=(etcd.url,)))
+    store.load()
+    grant(store, 5)
+    store.write(
+        Batch(
+            locks=(Lock(name="db", owner="", token=6, lease_ms=0, epoch=1, lineage=1),),
+            plain_locks=(),
+            last_token=6,
+            is_settled=False,
+        )
+    )
+    store.close()
+    again = EtcdStore(Etcd(endpoints=(etcd.url,)))
+    assert [(lock.name, lock.token) for lock in again.load().locks] == [("web", 5)]
+    again.close()
+
+
+def test_values_from_before_the_last_look_are_forgotten(etcd: EtcdMock):
+    store = EtcdStore(Etcd(endpoints=(etcd.url,)))
+    store.load()
+    assert store.tend() == ()
+    first = etcd.revision
+    assert etcd.compacted == []  # what is new stays for those who follow the changes
+    for token in range(5, 25):
+        grant(store, token)
+    assert store.tend() == ()
+    assert etcd.compacted == [first]
+    assert store.tend() == ()
+    assert store.tend() == ()  # nothing was written since
+    assert etcd.compacted == [first]
+    grant(store, 30)
+    store.tend()
+    assert etcd.compacted == [first, first + 20]
+    store.close()
+
+
+def test_etcd_may_forget_by_itself(etcd: EtcdMock):
+    store = EtcdStore(Etcd(endpoints=(etcd.url,), compact=False))
+    store.load()
+    store.tend()
+    grant(store, 5)
+    assert store.tend() == ()
+    assert etcd.compacted == []
+    store.close()
+
+
+def test_who_may_not_compact_is_told_what_to_do_and_goes_on(etcd: EtcdMock):
+    etcd.may_compact = False
+    store = EtcdStore(Etcd(endpoints=(etcd.url,)))
+    store.load()
+    store.tend()
+    grant(store, 5)
+    (told,) = store.tend()
+    assert "--auto-compaction-retention" in told and "permission denied" in told
+    grant(store, 6)
+    store.close()
+
+
+@pytest.mark.parametrize(
+    ("status", "words"),
+    [
+        ({"dbSize": str(2_100 << 20), "dbSizeQuota": str(8 << 30)}, ""),
+        ({"dbSize": str(1_640 << 20)}, "reached 80 % of its quota (2048 MiB)"),  # before 3.6 the quota is not told
+        ({"dbSize": str(97 << 20), "dbSizeQuota": str(100 << 20)}, "reached 95 % of its quota (100 MiB)"),
+        ({"dbSize": "much"}, "does not tell its size"),
+    ],
+)
+def test_a_full_store_is_told_before_it_is_full(etcd: EtcdMock, status: dict[str, str], words: str):
+    etcd.status = status
+    store = EtcdStore(Etcd(endpoints=(etcd.url,)))
+    store.load()
+    told = store.tend()
+    assert len(told) == bool(words)
+    assert words in "".join(told)
+    store.close()
+
+
+def test_a_store_that_is_full_says_how_it_gets_room(etcd: EtcdMock):
+    store = EtcdStore(Etcd(endpoints=(etcd.url,)))
+    store.load()
+    etcd.is_full = True
+    with pytest.raises(StoreError, match=r"database space exceeded; run `etcdctl compact`, `etcdctl defrag` and"):
+        grant(store, 5)
+    store.close()
+
+
+def test_a_user_logs_in_and_again_when_etcd_has_forgotten_the_token(etcd: EtcdMock, password_file: Path):
+    etcd.users = {"quorate": "s3cret word"}
+    store = EtcdStore(Etcd(endpoints=(etcd.url,), user="quorate", password_file=str(password_file)))
+    store.load()
+    grant(store, 5)
+    assert etcd.log_ins == 1
+    etcd.tokens.clear()
+    grant(store, 6)
+    assert etcd.log_ins == 2
+    store.close()
+
+
+def test_what_is_wrong_with_a_user_is_told(etcd: EtcdMock, password_file: Path, tmp_path: Path):
+    def reason(**user: str) -> str:
+        with pytest.raises(StoreError) as caught:
+            store = EtcdStore(Etcd(endpoints=(etcd.url,), **user))  # type: ignore[arg-type]
+            try:
+                store.load()
+            finally:
+                store.close()
+        assert "s3cret" not in str(caught.value)
+        return str(caught.value)
+
+    known = {"user": "quorate", "password_file": str(password_file)}
+    assert "remove user from [etcd]" in reason(**known)
+    etcd.users = {"quorate": "another"}
+    assert "set user and password_file in [etcd]" in reason()
+    assert "correct user and password_file" in reason(**known)
+    assert "cannot be read: No such file" in reason(user="quorate", password_file=str(tmp_path / "none"))
+    password_file.write_text("\n")
+    assert "holds no password" in reason(**known)

@@ -1,0 +1,140 @@
+"""The product's own directories have the same rights, whoever came first."""
+
+from __future__ import annotations
+
+import ast
+import os
+import stat
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from quorate.base import directories
+from quorate.host import places
+from quorate.lab import lab
+from tests import REPO_ROOT
+
+SOURCE = REPO_ROOT / "src/quorate"
+OTHERS = {  # what these make is not the product's own
+    "host/agents/systemd.py": "systemd's directory for a unit",
+    "host/volume_export/system.py": "objects of the kernel",
+    "checks/sandbox_init.py": "covers of the system's folders, in a mount namespace of their own",
+    "lab": "the disks of its nodes, in a directory of its own",
+    "tools/pacemaker_commands/crm_shadow.py": "shadow configurations of who types: in the home, or where Pacemaker has root's",
+    "cli/setup.py": "directories of the system",
+    "cli/man_pages.py": "the checkout",
+    "tools/pacemaker_commands/crm_report.py": "the report, where its reader wants it",
+    "tools/shell/interactive.py": "the home of who types",
+    "tools/shell/levels/cib.py": "shadow configurations",
+}
+
+
+@pytest.fixture(params=[0o000, 0o022, 0o077], ids=oct)
+def umask(request: pytest.FixtureRequest) -> Iterator[int]:
+    former = os.umask(request.param)
+    yield request.param
+    os.umask(former)
+
+
+def rights(path: Path) -> int:
+    return stat.S_IMODE(path.stat().st_mode)
+
+
+def test_one_that_is_missing_is_made_as_it_should_be(tmp_path: Path, umask: int) -> None:
+    directories.own(tmp_path / "var/lib/quorate", 0o750)
+    directories.make(tmp_path / "shadows", 0o750)
+    assert [rights(tmp_path / each) for each in ("var", "var/lib", "var/lib/quorate", "shadows")] == [
+        0o755,
+        0o755,
+        0o750,
+        0o750,
+    ]
+
+
+def test_one_that_is_too_open_is_mended(tmp_path: Path) -> None:
+    for former, wanted, mended in (
+        (0o777, 0o755, 0o755),
+        (0o755, 0o750, 0o750),
+        (0o700, 0o750, 0o700),
+        (0o2770, 0o2750, 0o2750),
+    ):
+        tmp_path.chmod(former)
+        directories.own(tmp_path, wanted)
+        assert rights(tmp_path) == mended
+        tmp_path.chmod(former)
+        directories.make(tmp_path, wanted)
+        assert rights(tmp_path) == former
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can give a directory away")
+def test_one_of_another_user_becomes_roots_and_a_link_of_another_user_is_refused(tmp_path: Path) -> None:
+    (tmp_path / "run").mkdir()
+    os.chown(tmp_path / "run", 1, 1)
+    directories.own(tmp_path / "run", 0o755)
+    assert (tmp_path / "run").stat().st_uid == 0
+    (tmp_path / "link").symlink_to(tmp_path / "run")
+    directories.own(tmp_path / "link", 0o700)  # an administrator has put it on another disk
+    assert rights(tmp_path / "run") == 0o700
+    os.lchown(tmp_path / "link", 1, 1)
+    with pytest.raises(PermissionError, match="another user"):
+        directories.own(tmp_path / "link", 0o755)
+
+
+def test_a_shared_directory_stays_as_it_is(tmp_path: Path) -> None:
+    """As /tmp, which `run_dir` may name."""
+    tmp_path.chmod(0o1777)
+    directories.own(tmp_path, 0o755)
+    assert rights(tmp_path) == 0o1777
+
+
+def test_a_file_in_its_place_is_told(tmp_path: Path) -> None:
+    (tmp_path / "run").write_text("")
+    with pytest.raises(FileExistsError):
+        directories.own(tmp_path / "run", 0o755)
+
+
+def test_a_node_mends_the_state_directory_that_a_command_has_made(tmp_path: Path) -> None:
+    """`crm_shadow` of an older version, as root, made it readable for all."""
+    state = tmp_path / "lib/quorate"
+    (state / "shadow").mkdir(parents=True)
+    state.chmod(0o755)
+    places.make_places(places.Places(run=tmp_path / "run", state=state))
+    assert rights(state) == 0o750 and rights(tmp_path / "run") == 0o755
+
+
+def test_a_disk_on_which_others_have_folders_stays_open_to_them(tmp_path: Path) -> None:
+    disk = tmp_path / "data"
+    for name, mended in (("cib", 0o750), ("web", 0o755)):
+        (disk / name).mkdir(parents=True)
+        disk.chmod(0o755)
+        places.make_places(places.Places(run=tmp_path / "run", state=disk))
+        assert rights(disk) == mended
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can give a directory away")
+def test_a_laboratory_of_another_user_is_not_entered(tmp_path: Path) -> None:
+    """Root would run what that user has put into its nodes."""
+    (tmp_path / "q-lab-x").mkdir()
+    (tmp_path / "link").symlink_to("q-lab-x")
+    assert lab._is_own(str(tmp_path / "q-lab-x")) and not lab._is_own(str(tmp_path / "link"))
+    (tmp_path / "q-lab-x").chmod(0o777)
+    assert not lab._is_own(str(tmp_path / "q-lab-x"))
+    (tmp_path / "q-lab-x").chmod(0o755)
+    os.chown(tmp_path / "q-lab-x", 1, 1)
+    assert not lab._is_own(str(tmp_path / "q-lab-x"))
+
+
+def test_nobody_makes_them_in_another_way() -> None:
+    found = []
+    for path in sorted(SOURCE.rglob("*.py")):
+        name = str(path.relative_to(SOURCE))
+        if name == "base/directories.py" or name in OTHERS or name.split("/")[0] in OTHERS:
+            continue
+        text = path.read_text()
+        if "mkdir" not in text and "makedirs" not in text:
+            continue  # to parse all files would take seconds
+        for node in ast.walk(ast.parse(text)):
+            if isinstance(node, ast.Attribute) and node.attr in ("mkdir", "makedirs"):
+                found.append(f"{name}:{node.lineno}")
+    assert found == [], "use quorate.base.directories"

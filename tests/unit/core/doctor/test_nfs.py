@@ -1,0 +1,32 @@
+"""The finding about a storage set with files by NFS that was made before there was an agent for their clients."""
+
+from __future__ import annotations
+
+import ipaddress
+
+from quorate.core.doctor import Severity
+from quorate.model.cib import Cib
+from quorate.tools.storage.wanted import Export
+from tests.unit.tools.storage.configuration import with_set
+
+from .clusters import POWER, WEB, diagnosed, facts, pair_cib, started
+
+BARE = pair_cib(POWER, WEB, status=started("power"))
+
+
+def found(configuration: Cib) -> list[tuple[Severity, tuple[str, ...]]]:
+    told = diagnosed(facts(configuration=configuration)).findings
+    return [(each.severity, each.lines) for each in told if each.code == "storage-nfs-clients"]
+
+
+def test_files_that_cannot_leave_a_controller_are_found() -> None:
+    address = ipaddress.ip_interface("10.0.0.11/24")
+    assert found(with_set(BARE, ("n1", "n2"), export=Export.NFS, address=address)) == []
+    old = with_set(BARE, ("n1", "n2"), export=Export.NFS, address=address)
+    for each in [each for each in old.root.iter("primitive") if each.get("type") == "NfsClients"]:
+        group = each.getparent()
+        assert group is not None
+        group.remove(each)
+    ((severity, lines),) = found(old)
+    assert severity is Severity.WARNING and 'directories="/srv/md11/lun"' in lines[0]
+    assert lines[1] == "crm configure modgroup nas-md11 add clients-nas-md11 before export-md11-lun"

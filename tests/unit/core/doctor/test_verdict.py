@@ -1,0 +1,635 @@
+"""The matrix: for each state of a cluster what is said of it, the most important first."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+from msgspec.structs import replace
+
+from quorate.console.reading.look import look
+from quorate.console.reading.status import status
+from quorate.core.doctor import Point, as_line, in_full, verdict
+from quorate.core.doctor.findings import remark
+from quorate.core.quorum.conditions import Presence
+from quorate.core.quorum.rights import Electorate, QuorumFacts, Standing, rights
+from quorate.core.scheduler import schedule
+from quorate.model.cib import Cib
+from quorate.model.messages import protocol
+from quorate.model.sentences import say
+from quorate.model.words import in_words
+from quorate.model.zones import UTC, LocalTime
+from tests.unit.core.manager.test_arbitration_inputs import GATE, LOCK, PERSON
+
+from .states import (
+    APP,
+    AT,
+    DB,
+    NOW,
+    PING,
+    POWER,
+    WEB,
+    State,
+    cluster,
+    failed,
+    fence,
+    history,
+    promoted,
+    ran,
+    resource,
+    up,
+)
+
+ALL_UP = up("power", "ip", "server")  # on n1
+ONE: dict[str, Any] = {"resources": APP + POWER}
+ONE_UP = up("power", "app")
+EVERYWHERE = (1, 2, 3)
+
+
+def kept_from(*nodes: str, id: str) -> str:
+    return "".join(f'<rsc_location id="{id}-{node}" rsc="app" node="{node}" score="-INFINITY"/>' for node in nodes)
+
+
+def with_ticket(granted: str) -> State:
+    found = cluster(up("power"), constraints='<rsc_ticket id="t" rsc="app" ticket="east"/>', **ONE)
+    tickets = f'<status><tickets><ticket_state id="east" granted="{granted}"/></tickets>'
+    return State(cib=Cib.parse(found.cib.serialize().replace(b"<status>", tickets.encode())), presences=found.presences)
+
+
+UNFENCED = {"fences": (fence("n2", "failed"),)}
+ASKS = {"arbiter": PERSON}
+SILENT = {"arbiter": LOCK, "silent": True}
+FAILS = {1: {"#scheduler-fails": "KeyError: 'app'. The input is /var/lib/quorate/pe-error-4.bz2"}}
+NOT_JOINED = {
+    "configuration_synced": False,
+    "banners": (in_words(say("manager.not-synced")),),
+    "sentences": (say("manager.not-synced"),),
+}
+LOST = {2: {"#configuration-lost": "4711"}}
+LINK_DOWN = {
+    "links": tuple(protocol.LinkState(peer="n2", link=link, kind="udp", address="", up=link == "b") for link in "ab")
+}
+WITH_DISK = '<rsc_colocation id="c" rsc="app" with-rsc="disk" score="INFINITY"/>'
+APART = '<rsc_colocation id="c" rsc="app" with-rsc="web" score="-INFINITY"/>'
+
+MARKED = '<lrm_rsc_op never-seen="served-elsewhere" never-begun="true"'
+FAILS_THERE = history("app", ran("app", "monitor", 1)).replace("<lrm_rsc_op", MARKED)
+
+# what has happened: the cluster, what else its manager says, the codes in their order
+Row = tuple[State, dict[str, Any], str]
+MATRIX: dict[str, Row] = {
+    "all is well": (cluster(ALL_UP), {}, "well"),
+    "nothing is configured": (cluster(resources=""), {}, "nothing-unfenced"),
+    "somebody has stopped the only service": (
+        cluster(up("power"), resources=resource("app", target_role="Stopped") + POWER),
+        {},
+        "none-wanted",
+    ),
+    "the last member of a group is disabled": (
+        cluster(
+            up("power", "ip"),
+            resources=WEB.replace(resource("server"), resource("server", target_role="Stopped")) + POWER,
+        ),
+        {},
+        "in-part",
+    ),
+    "the server of a group starts nowhere": (cluster(up("power", "ip"), fails={"server": EVERYWHERE}), {}, "down-part"),
+    "a service has failed on every node": (cluster(up("power"), fails={"app": EVERYWHERE}, **ONE), {}, "down"),
+    "constraints keep it from every node": (
+        cluster(up("power"), constraints=kept_from("n1", "n2", "n3", id="no"), **ONE),
+        {},
+        "down",
+    ),
+    "its program is installed nowhere": (
+        cluster(*(history("app", ran("app", "monitor", 5)) + power for power in (up("power"), "", "")), **ONE),
+        {},
+        "down",
+    ),
+    "all nodes are in standby": (cluster(standby=EVERYWHERE, **ONE), {}, "down"),
+    "its stop has failed": (
+        cluster(
+            up("power") + history("app", ran("app", "start"), ran("app", "stop", 1, at=NOW)),
+            stonith_enabled="false",
+            **ONE,
+        ),
+        {},
+        "stuck",
+    ),
+    "no instance of the database is promoted": (
+        cluster(up("power", "db"), up("db"), up("db"), resources=DB + POWER),
+        {},
+        "unpromoted",
+    ),
+    "a service runs on two nodes": (cluster(ONE_UP, up("app"), **ONE), {}, "found-twice"),
+    "a service is being started": (
+        cluster(up("power") + history("app", ran("app", "start", 193, status=-1)), **ONE),
+        {},
+        "at-work",
+    ),
+    "a new service, which is looked for first": (
+        cluster(up("power") + history("app", ran("app", "monitor", 193, status=-1)), **ONE),
+        {},
+        "at-work",
+    ),
+    "an option stops them all": (cluster(up("power"), stop_all_resources="true"), {}, "stopped-all"),
+    "the ticket is at the other site": (with_ticket("false"), {}, "no-ticket"),
+    "the ticket is here, and nothing runs": (with_ticket("true"), {}, "down"),
+    "a node is lost with its services": (
+        cluster(up("power"), up("ip", "server"), away={2: "lost"}),
+        UNFENCED,
+        "down-unseen next-quorum",
+    ),
+    "a lost node is being fenced": (
+        cluster(up("power"), up("ip", "server"), away={2: "lost"}),
+        {"fences": (fence("n2"),)},
+        "down-fencing next-quorum",
+    ),
+    "a lost node served nothing": (cluster(ALL_UP, away={2: "lost"}), UNFENCED, "lost next-quorum"),
+    "a lost node was fenced, and its service starts nowhere": (
+        cluster(up("power"), fails={"app": (1, 3)}, away={2: "down"}, **ONE),
+        {},
+        "down next-quorum",
+    ),
+    "a person must decide about the takeover": (
+        cluster(up("power"), up("ip", "server"), away={2: "lost"}),
+        ASKS,
+        "down-asked next-quorum",
+    ),
+    "this side has no quorum": (
+        cluster(up("power"), up("ip", "server"), away={2: "lost", 3: "lost"}),
+        {},
+        "no-quorum down-unseen lost",
+    ),
+    "no quorum, and the service ran here": (
+        cluster(history("app", ran("app", "stop")), away={2: "lost", 3: "lost"}, **ONE),
+        {},
+        "no-quorum down-here lost",
+    ),
+    "no quorum, and the policy is to go on": (
+        cluster(ALL_UP, away={2: "down", 3: "down"}, no_quorum_policy="ignore"),
+        {},
+        "next-alone quorum-ignored",
+    ),
+    "the scheduler fails": (cluster(ALL_UP, attributes=FAILS), {}, "stands-still"),
+    "the node has not joined": (cluster(ALL_UP), NOT_JOINED, "not-joined"),
+    "it has failed on the other nodes": (cluster(ONE_UP, fails={"app": (2, 3)}, **ONE), {}, "next-failed"),
+    "a part of it has failed on the other nodes": (cluster(ALL_UP, fails={"server": (2, 3)}), {}, "next-failed"),
+    "it has failed on one of the others": (cluster(ONE_UP, fails={"app": (2,)}, **ONE), {}, "failed-before"),
+    "its agent has only failed on another node since that has booted": (
+        cluster(ONE_UP, FAILS_THERE, **ONE),
+        {},
+        "perhaps-twice",
+    ),
+    "a former move keeps it on one node": (
+        cluster(ONE_UP, constraints=kept_from("n2", "n3", id="cli-ban-app-on"), **ONE),
+        {},
+        "next-banned",
+    ),
+    "the other nodes are not healthy": (
+        cluster(
+            ONE_UP,
+            attributes=dict.fromkeys((2, 3), {"#health-disk": "red"}),
+            node_health_strategy="migrate-on-red",
+            **ONE,
+        ),
+        {},
+        "next-unhealthy",
+    ),
+    "it is configured for one node": (
+        cluster(ONE_UP, constraints=kept_from("n2", "n3", id="no"), **ONE),
+        {},
+        "next-configured",
+    ),
+    "it runs with what has failed on the others": (
+        cluster(
+            up("power", "app", "disk"),
+            fails={"disk": (2, 3)},
+            resources=APP + resource("disk") + POWER,
+            constraints=WITH_DISK,
+        ),
+        {},
+        "next-failed",
+    ),
+    "two of two services must be apart": (
+        cluster(ALL_UP, up("app"), size=2, resources=APP + WEB + POWER, constraints=APART),
+        {},
+        "next-apart",
+    ),
+    "the replicas are not ready": (
+        cluster(
+            up("power") + promoted("db"),
+            up("db"),
+            up("db"),
+            resources=DB + POWER,
+            attributes={1: {"master-db": "100"}, 2: {"master-db": "-INFINITY"}},
+        ),
+        {},
+        "next-unready",
+    ),
+    "the fence device is dead": (cluster(up("ip", "server"), fails={"power": EVERYWHERE}), {}, "next-none-fenced"),
+    "the last fencing has failed": (cluster(ALL_UP), {"fences": (fence("n1", "failed"),)}, "next-untried"),
+    "the last fencing has failed, and the node has booted since": (
+        cluster(ALL_UP),
+        {"fences": (fence("n1", "failed", boot_id="former"),)},
+        "fencing-doubtful",
+    ),
+    "one of two nodes is off": (cluster(ALL_UP, size=2, away={2: "down"}), {}, "next-alone"),
+    "the other nodes are in standby": (cluster(ALL_UP, standby=(2, 3)), {}, "next-resting"),
+    "one is off, the other in standby": (
+        cluster(ALL_UP, standby=(2,), away={3: "down"}),
+        {},
+        "next-quorum next-resting",
+    ),
+    "one more lost node costs the quorum": (cluster(ALL_UP, away={3: "down"}), {}, "next-quorum"),
+    "the cluster is in maintenance": (cluster(ALL_UP, maintenance_mode="true"), {}, "unwatched"),
+    "nobody watches one service": (
+        cluster(ONE_UP, resources=resource("app", is_managed="false") + POWER),
+        {},
+        "unmanaged",
+    ),
+    "one instance of a clone has failed": (
+        cluster(up("power", "ping"), up("ping"), fails={"ping": (3,)}, resources=PING + POWER),
+        {},
+        "partly",
+    ),
+    "one of five nodes is off": (cluster(ALL_UP, size=5, away={5: "left"}), {}, "off"),
+    "one of five nodes is off, and a service is down": (
+        cluster(up("power"), size=5, fails={"app": range(1, 5)}, away={5: "down"}, **ONE),
+        {},
+        "down off",
+    ),
+    "a link is down": (cluster(ALL_UP), LINK_DOWN, "links-down"),
+    "the arbiter is silent": (cluster(ALL_UP), SILENT, "arbiter"),
+    "changes were lost": (cluster(ALL_UP, attributes=LOST), {}, "warned"),
+    "one service is down, another has failed on the others": (
+        cluster(ALL_UP, fails={"app": EVERYWHERE, "server": (2, 3)}, resources=APP + WEB + POWER),
+        {},
+        "down next-failed",
+    ),
+    "a service is down, and a link": (
+        cluster(up("power"), fails={"app": EVERYWHERE}, **ONE),
+        LINK_DOWN,
+        "down links-down",
+    ),
+    "a service is down, and the fence device is dead": (
+        cluster(up("ip", "server"), fails={"app": EVERYWHERE, "power": EVERYWHERE}, resources=APP + WEB + POWER),
+        {},
+        "down next-none-fenced",
+    ),
+    "the fence device is dead, and a node is lost": (
+        cluster("", up("ip", "server"), fails={"power": (1, 3)}, away={2: "lost"}),
+        UNFENCED,
+        "down-unseen next-quorum",
+    ),
+    "the fence device is dead, and a node is off": (
+        cluster(up("ip", "server"), fails={"power": EVERYWHERE}, away={3: "down"}),
+        {},
+        "next-none-fenced next-quorum",
+    ),
+}
+
+
+def points(name: str) -> tuple[Point, ...]:
+    state, more, _ = MATRIX[name]
+    return verdict(state.cib, NOW, state.reply(**more))
+
+
+@pytest.mark.parametrize("name", MATRIX)
+def test_the_most_important_stands_first(name: str) -> None:
+    found = points(name)
+    assert " ".join(point.code for point in found) == MATRIX[name][2], [in_words(point.said) for point in found]
+    assert [point.rank for point in found] == sorted(point.rank for point in found)
+
+
+@pytest.mark.parametrize(
+    ("name", "why"),
+    [
+        ("the server of a group starts nowhere", "start failed on n1, n2 and n3: exit code 1"),
+        ("its program is installed nowhere", "monitor failed on n1, n2 and n3: something is not installed"),
+        (
+            "no instance of the database is promoted",
+            "Its agent has given no node a promotion score; the log of the nodes says why",
+        ),
+        (
+            "the ticket is here, and nothing runs",
+            "Nothing keeps it away, and the cluster is to start it on n1. If that does not begin within a "
+            "minute, the log of n1 says why",
+        ),
+        ("its stop has failed", "stop failed on n1: exit code 1"),
+        (
+            "constraints keep it from every node",
+            "These constraints keep it away from every node: no-n1, no-n2 and no-n3",
+        ),
+        ("all nodes are in standby", "No node can take services: all are in standby"),
+        ("the scheduler fails", "The scheduler fails on n1"),
+    ],
+)
+def test_the_reason_stands_with_it(name: str, why: str) -> None:
+    assert in_words(points(name)[0].why) == why
+
+
+def test_of_several_services_the_first_says_why() -> None:
+    state = cluster(up("power"), fails={"app": EVERYWHERE, "ip": EVERYWHERE}, resources=APP + WEB + POWER)
+    (found, *_) = verdict(state.cib, NOW, state.reply())
+    assert (
+        in_words(found.said) == "app and web are down"
+        and in_words(found.why) == "app: start failed on n1, n2 and n3: exit code 1"
+    )
+
+
+def test_what_an_agent_has_written_ends_with_one_full_stop() -> None:
+    state = cluster(up("power") + failed("app", reason="address already assigned."), standby=(2, 3), **ONE)
+    told = in_words(in_full(verdict(state.cib, AT + 120, state.reply())[0], AT + 120))
+    assert told == "app is down. Start failed on n1: address already assigned. This began 2 minutes ago"
+
+
+def test_a_node_in_maintenance_goes_on_serving() -> None:
+    """So it is not said that all services run on the other one."""
+    rests = b'<instance_attributes id="m"><nvpair id="m-m" name="maintenance" value="true"/></instance_attributes>'
+    state = cluster(ONE_UP, up("other"), size=2, resources=APP + resource("other") + POWER)
+    node = b'<node id="2" uname="n2"'
+    cib = Cib.parse(state.cib.serialize().replace(node + b"/>", node + b">" + rests + b"</node>"))
+    assert [in_words(point.said) for point in verdict(cib, NOW, state.reply())] == [
+        "app runs on n1 alone: n2 is in maintenance",
+        "other is not managed: nobody starts it again after a failure",
+    ]
+
+
+def test_who_may_read_only_the_configuration_is_not_told_that_all_is_down() -> None:
+    state = cluster(ONE_UP, **ONE)
+    hidden = state.cib.root.find("status")
+    assert hidden is not None
+    state.cib.root.remove(hidden)
+    assert [point.code for point in verdict(state.cib, NOW, state.reply())] == ["nodes-hidden"]
+
+
+def test_nobody_is_told_to_manage_what_is_blocked() -> None:
+    state = cluster(ONE_UP, up("app"), resources=resource("app", multiple_active="block") + POWER)
+    assert [point.code for point in verdict(state.cib, NOW, state.reply())] == ["found-twice"]
+
+
+@pytest.mark.parametrize(
+    ("meta", "step"),
+    [
+        (
+            {},
+            "The cluster now stops all copies and starts one. If the data matters, keep app stopped: `crm resource stop app`. End",
+        ),
+        ({"multiple_active": "stop_unexpected"}, "The cluster now stops all copies but one"),
+        ({"multiple_active": "block"}, "The cluster does nothing about it (multiple-active): end one by hand"),
+        ({"is_managed": "false"}, "The cluster does nothing about it, because app is not managed: end one by hand"),
+    ],
+)
+def test_of_two_copies_it_is_said_who_ends_them(meta: dict[str, str], step: str) -> None:
+    state = cluster(ONE_UP, up("app"), resources=resource("app", **meta) + POWER)
+    assert in_words(verdict(state.cib, NOW, state.reply())[0].step).startswith(step)
+
+
+def test_what_may_run_a_second_time_is_not_known() -> None:
+    first = points("its agent has only failed on another node since that has booted")[0]
+    assert in_words(first.said) == "Nobody knows whether app also runs on n2: its monitor fails there (exit code 1)"
+
+
+@pytest.mark.parametrize(
+    ("dead", "said"),
+    [
+        (("n2 a",), "n2 is not heard on link a. If link b fails too, n1 loses n2, and services may stop"),
+        (
+            ("n2 a", "n3 a"),
+            "n2 and n3 are not heard on link a. If link b fails too, n1 loses n2 and n3, and services may stop",
+        ),
+        (("n2 a", "n3 b"), "2 heartbeat links are down: n2 (a) and n3 (b)"),
+        (("n2 a", "n2 b"), "2 heartbeat links are down: n2 (a) and n2 (b)"),
+    ],
+)
+def test_who_is_not_heard_is_named(dead: tuple[str, ...], said: str) -> None:
+    state = cluster(ALL_UP)
+    links = tuple(
+        protocol.LinkState(peer=peer, link=link, kind="udp", address="", up=f"{peer} {link}" not in dead)
+        for peer in ("n2", "n3")
+        for link in "ab"
+    )
+    assert in_words(verdict(state.cib, NOW, state.reply(links=links))[0].said) == f"All services run. {said}"
+
+
+def test_after_a_cleanup_a_service_may_move_at_once() -> None:
+    """As it is said beside the command: to a node that has less to do, where nothing keeps it."""
+
+    def places(**more: Any) -> set[str]:
+        state = cluster(up("power", "app", "disk"), resources=APP + resource("disk") + POWER, **more)
+        cib = Cib.parse(
+            state.cib.serialize().replace(
+                b'name="resource-stickiness" value="100"', b'name="resource-stickiness" value="0"'
+            )
+        )
+        found = schedule(cib.root, NOW).working_set
+        assert found is not None
+        return {rsc.assigned.name for rsc in found.resources if rsc.id in ("app", "disk") and rsc.assigned is not None}
+
+    assert (places(fails={"app": (2, 3), "disk": (2, 3)}), len(places())) == ({"n1"}, 2)
+    assert in_words(points("it has failed on the other nodes")[0].step).endswith("; the service may then move at once")
+
+
+def test_remote_nodes_count_as_nodes() -> None:
+    far = resource("far", "ocf:pacemaker:remote")
+    state = cluster(ONE_UP, resources=APP + far + POWER)  # nobody is connected to it
+    assert [in_words(point.said) for point in verdict(state.cib, NOW, state.reply())] == [
+        "far is lost. All services run"
+    ]
+
+
+@pytest.mark.parametrize(
+    ("name", "said", "commands"),
+    [
+        (
+            "a lost node served nothing",
+            "n2 is lost. All services run, but what fails now may not start again before that is settled",
+            "stonith_admin --query power",
+        ),
+        (
+            "a person must decide about the takeover",
+            "web waits for your decision: n2 is lost, and nobody knows whether it still runs there",
+            "quorate takeover now n2, quorate takeover no n2",
+        ),
+        (
+            "a node is lost with its services",
+            "n2 is lost, and the fencing fails. Nobody knows whether web still runs there, so it is not started elsewhere",
+            "stonith_admin --query power",
+        ),
+        (
+            "the arbiter is silent",
+            "All services run. The arbiter lock does not answer. If a node is lost before it does, the cluster may have "
+            "no quorum and stop all services",
+            "quorate arbiters",
+        ),
+        (
+            "it runs with what has failed on the others",
+            "disk (which app needs) can run on n1 only, because it has failed on n2 and n3",
+            "quorate explain disk",
+        ),
+        (
+            "two of two services must be apart",
+            "app must not run on the same node as web, and no other node is free. If a node is lost, app may stop",
+            "quorate explain app",
+        ),
+        ("a service is being started", "app is being started", ""),
+    ],
+)
+def test_what_helps_stands_with_what_is_said(name: str, said: str, commands: str) -> None:
+    first = points(name)[0]
+    assert (in_words(first.said), ", ".join(first.commands)) == (said, commands)
+
+
+@pytest.mark.parametrize(
+    ("name", "step", "command"),
+    [
+        ("somebody has stopped the only service", "If the work is over:", "crm resource start app"),
+        ("all nodes are in standby", "If the work is over:", "crm node online n1 n2 n3"),
+        ("the other nodes are in standby", "If the work is over:", "crm node online n2 n3"),
+        (
+            "a former move keeps it on one node",
+            "If nobody wants that any more (the service may then move at once):",
+            "crm resource clear app",
+        ),
+        (
+            "the ticket is at the other site",
+            "On the other site, check whether it holds the ticket:",
+            "crm_ticket --info",
+        ),
+    ],
+)
+def test_when_a_command_is_right_stands_before_it(name: str, step: str, command: str) -> None:
+    state, more, _ = MATRIX[name]
+    first = points(name)[0]
+    assert (in_words(first.step), first.line) == (step, command)
+    assert in_words(as_line(first, NOW)).endswith(f"{step} `{command}`")
+    shown = status(look(state.reply(**more), LocalTime(NOW, UTC)), {})
+    assert (shown.verdict.text.endswith(step), shown.verdict.command) == (True, command)  # as the API has it
+    assert (shown.notes[-1].text, shown.notes[-1].command) == (step, command)  # as the page has it
+
+
+@pytest.mark.parametrize(
+    ("name", "step"),
+    [
+        (
+            "one of five nodes is off",
+            "It has left the cluster and not joined again. If the work there is over, start it again. "
+            "If a start has failed, `quorate doctor` there says why",
+        ),
+        ("one of two nodes is off", "Switch n2 on, or start quorate there"),
+        (
+            "no quorum, and the policy is to go on",
+            "See first that the network of n1 works: a node that starts and does not see n1 may fence "
+            "it. Then switch n2 and n3 on, or start quorate there",
+        ),
+        ("a lost node was fenced, and its service starts nowhere", "No failure is known on n2, which is off"),
+    ],
+)
+def test_how_nodes_are_brought_back_depends_on_why_they_are_away(name: str, step: str) -> None:
+    assert in_words(points(name)[0].step) == step
+
+
+def test_the_node_whose_loss_would_hurt_is_named() -> None:
+    """ "It" might be the fencing, and "this node" the one where somebody looks."""
+    assert in_words(points("the last fencing has failed")[0].said).endswith("If n1 is lost, its services may stay down")
+    assert in_words(say("cluster.next-untried", nodes=("n1", "n2"))).endswith(
+        "If n1 or n2 is lost, its services may stay down"
+    )
+    assert "If one of them is lost" in in_words(say("cluster.next-untried", nodes=tuple(f"n{i}" for i in range(9))))
+
+
+def test_who_has_lost_all_others_is_sent_to_look_there_first() -> None:
+    first = points("this side has no quorum")[0]
+    assert in_words(first.said) == "This side of the cluster has no quorum and starts nothing"
+    assert in_words(first.step).startswith("n2 and n3 may be running and serving: look there first")
+
+
+def test_of_nodes_that_failed_differently_the_last_gives_the_reason() -> None:
+    reasons = (
+        failed("app", reason="no route"),
+        failed("app", at=AT + 9, reason="no disk"),
+        failed("app", reason="no route"),
+    )
+    found = verdict(cluster(*reasons, standby=EVERYWHERE, **ONE).cib, NOW, cluster(**ONE).reply())[0]
+    assert in_words(found.why) == "start failed on n1, n2 and n3: last on n2, no disk"
+
+
+def test_a_silent_arbiter_costs_nothing_where_the_nodes_have_votes_to_spare() -> None:
+    state = cluster(ALL_UP, size=5)
+    assert (
+        in_words(verdict(state.cib, NOW, state.reply(**SILENT))[0].said)
+        == "All services run. The arbiter lock does not answer"
+    )
+
+
+@pytest.mark.parametrize("policy", ["stop", "ignore"])
+def test_a_silent_arbiter_that_may_object_costs_all_services_when_a_node_is_lost(policy: str) -> None:
+    state = cluster(ALL_UP, size=5, no_quorum_policy=policy)
+    first = verdict(state.cib, NOW, state.reply(arbiter=GATE, silent=True))[0]
+    assert in_words(first.said) == (
+        "All services run. The arbiter gate does not answer. If a node is lost before it does, the cluster may "
+        "have no quorum and stop all services"
+    )
+    electorate = Electorate(votes=dict.fromkeys(("n1", "n2", "n3"), 1))
+    here = {"n1": Presence.ONLINE, "n2": Presence.ONLINE, "n3": Presence.LOST}
+    known = QuorumFacts(
+        presences=here,
+        seen_all=True,
+        synced=True,
+        writable=True,
+        policy=policy,
+        standing=Standing(objections=("gate:silent",)),
+    )
+    assert not rights(electorate, known).keep
+
+
+def test_it_is_down_since_the_first_of_the_last_failures() -> None:
+    assert points("a service has failed on every node")[0].since == AT + 1
+    long_ago = history(
+        "app", ran("app", "start"), ran("app", "stop", at=AT + 5)
+    )  # it was moved away, and failed elsewhere much later
+    elsewhere = history(
+        "app", ran("app", "monitor", 7, at=AT + 5000, interval_ms=9000), ran("app", "stop", at=AT + 5001)
+    )
+    state = cluster(long_ago, elsewhere, standby=EVERYWHERE, **ONE)
+    assert verdict(state.cib, AT + 6000, state.reply())[0].since == AT + 5000
+
+
+@pytest.mark.parametrize(
+    ("seconds", "told"),
+    [
+        (59, "down"),
+        (60, "1 minute ago"),
+        (7199, "119 minutes ago"),
+        (7200, "2 hours ago"),
+        (172_799, "47 hours ago"),
+        (300_000, "3 days ago"),
+    ],
+)
+def test_how_long_ago_it_began_is_told_in_a_fitting_unit(seconds: int, told: str) -> None:
+    point = replace(remark("error", "down", names=("web",)), since=AT)
+    assert in_words(in_full(point, AT + seconds)).endswith(told)
+
+
+def test_what_is_tried_again_and_again_has_no_known_beginning() -> None:
+    state = cluster(fails={"app": EVERYWHERE}, **ONE)
+    again = Cib.parse(state.cib.serialize().replace(b'value="INFINITY"', b'value="7"'))
+    assert verdict(again, NOW, state.reply())[0].since is None
+
+
+def test_a_failure_that_keeps_it_from_a_node_says_so() -> None:
+    (point,) = points("it has failed on one of the others")
+    assert in_words(point.said).endswith("app has failed before, on n2. Until that is cleaned up, n2 cannot take over")
+
+
+@pytest.mark.parametrize(("status", "is_advised"), [(2, True), (0, False)])
+def test_a_start_that_ran_out_of_time_gets_the_advice_of_a_longer_timeout(status: int, is_advised: bool) -> None:
+    failed = history("app", ran("app", "start", 1, status=status), ran("app", "stop", at=AT + 1))
+    state = cluster(failed, failed, failed, **ONE)
+    assert ("longer timeout" in in_words(in_full(verdict(state.cib, NOW, state.reply())[0], NOW))) is is_advised
+
+
+def test_a_service_that_is_only_probed_is_not_said_to_be_started() -> None:
+    assert in_words(points("a new service, which is looked for first")[0].said).startswith(
+        "app is being looked for on the nodes"
+    )

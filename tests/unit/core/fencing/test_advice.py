@@ -1,0 +1,117 @@
+"""What is said of a configuration's fencing before it is needed: one sentence each, naming place and remedy."""
+
+from __future__ import annotations
+
+import pytest
+
+from quorate.model.cib import Cib
+from quorate.model.fencing.advice import fencing_findings
+from quorate.model.words import in_words
+from quorate.tools.pacemaker_commands.crm_verify import findings
+from tests.build import device
+from tests.unit.core.controller.rig import cib_with
+
+GOOD = device("f", pcmk_host_list="n1 n2 n3")
+
+
+REMOTE = '<primitive id="far" class="ocf" provider="pacemaker" type="remote"/>'
+LEVEL = '<fencing-level id="l" target="n3" index="1" devices="{}"/>'
+LEVEL_2 = '<fencing-level id="l2" target="n3" index="2" devices="g"/>'
+WATCHDOG = {"stonith-watchdog-timeout": "10s", "have-watchdog": "true"}
+
+
+@pytest.mark.parametrize(
+    ("resources", "topology", "options", "words"),
+    [
+        (device("f", pcmk_host_list="n1 n2"), "", {}, ["node n3 cannot be fenced: no device has it in pcmk_host_list"]),
+        (device("f", pcmk_host_map="n1:1;n2:2;n9:3") + device("g"), "", {}, ["f: there is no node n9"]),
+        (
+            GOOD,
+            '<fencing-level id="l" target="n3" index="1" devices="f,g"/>',
+            {},
+            ["l: g is no fence device that is enabled", "node n3 cannot be fenced: none of its fencing levels"],
+        ),
+        (
+            device("f", pcmk_host_list="n1 n2") + device("g", pcmk_host_list="n3"),
+            LEVEL.format("f"),
+            {},
+            [
+                "f is in a fencing level of n3 and does not have it in pcmk_host_list",
+                "n3 cannot be fenced: none of its fencing levels",
+            ],
+        ),
+        (
+            device("f", pcmk_host_list="n1 n2") + device("g", pcmk_host_list="n3"),
+            LEVEL.format("f") + LEVEL_2,
+            {},
+            ["f is in a fencing level of n3 and does not have it"],
+        ),
+        (device("f", pcmk_host_list="n1 n2 n3"), LEVEL.format("watchdog"), WATCHDOG, []),
+        (
+            device("f", pcmk_host_list="n1 n2"),
+            LEVEL.format("f"),
+            WATCHDOG,
+            ["f is in a fencing level of n3", "n3 cannot be fenced: none of its fencing levels"],
+        ),  # then watchdogs do not count
+        (GOOD, '<fencing-level id="l" target-pattern="n(" index="1" devices="f"/>', {}, ["is no regular expression"]),
+        (
+            device("f", pcmk_host_list="n1 n2 n3", pcmk_off_timeout="soon"),
+            "",
+            {},
+            ["=soon is no time; stonith-timeout is used"],
+        ),
+        (
+            device("f", pcmk_host_list="n1 n2 n3", pcmk_list_timeout="soon"),
+            "",
+            {},
+            ["pcmk_list_timeout=soon is no time; 20s is used"],
+        ),
+        (device("f", pcmk_host_list="n1 n2 n3", pcmk_off_retries="x"), "", {}, ["pcmk_off_retries=x is no number"]),
+        (device("f", pcmk_host_list="n1 n2 n3", pcmk_delay_base="n1:5;n2:y"), "", {}, ["n2:y is no time"]),
+        (device("f", pcmk_host_check="maybe"), "", {}, ["pcmk_host_check=maybe must be one of"]),
+        (
+            device("f", pcmk_host_check="static-list") + device("g", pcmk_host_list="n1 n2 n3"),
+            "",
+            {},
+            ["it can fence nobody"],
+        ),
+        (device("f", pcmk_host_list="n1 n2 n3", pcmk_action_limit="many"), "", {}, ["pcmk_action_limit=many"]),
+        ("", "", {"stonith-watchdog-timeout": "10s"}, ["has no effect while have-watchdog is not true"]),
+        (GOOD, "", {"stonith-watchdog-timeout": "-1", "have-watchdog": "true"}, ["give the time itself"]),
+        (GOOD, "", {}, []),
+        (GOOD + REMOTE, "", {}, ["node far cannot be fenced: no device has it in pcmk_host_list"]),
+        (device("f", pcmk_host_list="n1 n2 n3 far") + REMOTE, "", {}, []),
+        (device("f"), "", {}, []),  # it has to be asked
+        (device("f", pcmk_host_list="n1"), "", {"stonith-enabled": "false"}, []),
+        (device("f", pcmk_host_list="n1"), "", {"stonith-watchdog-timeout": "10s", "have-watchdog": "true"}, []),
+        (device("f", pcmk_host_list="n1 n2 n3", pcmk_delay_base="n1:5;n2:0", pcmk_delay_max="10s"), "", {}, []),
+    ],
+)
+def test_each_defect_of_fencing_gets_one_sentence(
+    resources: str, topology: str, options: dict[str, str], words: list[str]
+) -> None:
+    said = [in_words(each) for each in fencing_findings(cib_with(options, resources=resources, topology=topology), 0)]
+    assert len(said) == len(words), said
+    for text, wanted in zip(sorted(said), sorted(words, key=lambda each: each), strict=True):
+        assert any(wanted in each for each in said), (text, wanted)
+
+
+def test_a_device_needs_another_node_that_may_run_it() -> None:
+    resources = "".join(device(f"f{number}", pcmk_host_list=f"n{number}") for number in (1, 2, 3))
+
+    def said(*banned: str, **options: str) -> list[str]:
+        bans = (f'<rsc_location id="b-{node}" rsc="f3" node="{node}" score="-INFINITY"/>' for node in banned)
+        found = fencing_findings(cib_with(options, resources=resources, constraints="".join(bans)), 0)
+        return [in_words(each).partition(";")[0] for each in found]
+
+    assert said("n3", "n1") == []
+    told = ["node n3 cannot be fenced: location constraints keep f3 from every other node"]
+    assert said("n1", "n2") == said("n1", "n2", **WATCHDOG) == told  # a watchdog counts where there is no device
+
+
+def test_crm_verify_says_it_and_calls_no_configuration_invalid_for_it() -> None:
+    cib = cib_with(resources=device("f", pcmk_host_list="n1 n2"))
+    cib = Cib.parse(cib.serialize())
+    errors, warnings, notices = findings(cib.serialize(), 0)
+    assert any("node n3 cannot be fenced" in text for text in notices)
+    assert not any("cannot be fenced" in text for text in errors + warnings)

@@ -1,0 +1,688 @@
+"""The fencer: requests, their execution, failures, and what voids them."""
+
+from __future__ import annotations
+
+import msgspec
+import pytest
+
+from quorate.core import effects as fx
+from quorate.core import events as ev
+from quorate.core.quorum.conditions import Presence
+from quorate.model import entries
+from quorate.model.messages import protocol
+from tests.build import device
+from tests.unit.core.controller.rig import RIGHTS, ControllerRig, agent_metadata, cib_with
+
+DEVICE = device("f", pcmk_host_list="n1 n2 n3", pcmk_reboot_retries="1", pcmk_off_retries="1", pcmk_on_retries="1")
+
+
+def rig_with(resources: str = DEVICE, node: str = "n1", topology: str = "") -> ControllerRig:
+    rig = ControllerRig(cib_with(resources=resources, topology=topology), node=node)
+    rig.dc = "n1"
+    rig.all_online()
+    return rig
+
+
+def want(rig: ControllerRig, target: str = "n3", action: str = "reboot", delay_ms: int = 0) -> None:
+    """As the controller does: the effects go the usual way."""
+    effects = rig.fencer.want(
+        target, action, cause="lost", delay_ms=delay_ms, timeout_ms=60_000, now=rig.now, state=rig.state
+    )
+    rig.carry(effects)
+
+
+def requests(rig: ControllerRig) -> list[entries.FenceRequest]:
+    return [entry for entry in rig.logged if isinstance(entry, entries.FenceRequest)]
+
+
+def results(rig: ControllerRig) -> list[entries.FenceResult]:
+    return [entry for entry in rig.logged if isinstance(entry, entries.FenceResult)]
+
+
+def request_for(executor: str, target: str = "n3", **changes: object) -> entries.FenceRequest:
+    facts: dict[str, object] = {
+        "id": "r1",
+        "target": target,
+        "boot_id": f"boot-{target}",
+        "action": "reboot",
+        "origin": "n1",
+        "client": "test",
+        "executor": executor,
+        "devices": ("f",),
+        "timeout_ms": 60_000,
+        "delay_ms": 0,
+        "cause": "lost",
+        "at": 0,
+    }
+    return entries.FenceRequest(**(facts | changes))  # type: ignore[arg-type]
+
+
+def lost(rig: ControllerRig, node: str = "n3") -> None:
+    rig.presence(**{node: "lost"})
+    rig.situation()
+
+
+def test_a_request_is_carried_out_and_settles_the_node() -> None:
+    rig = rig_with()
+    lost(rig)
+    want(rig)
+    (agent,) = rig.agents()
+    assert (agent.agent, agent.action) == ("fence_test", "reboot")
+    assert agent.parameters["port"] == "n3" and agent.parameters["action"] == "reboot"
+    assert rig.fencer.running() == (requests(rig)[0].id,)
+    rig.agent_exits(rc=0)
+    (result,) = results(rig)
+    assert result.confirmed and result.device == "f" and result.boot_id == "boot-n3"
+    assert rig.state.presence("n3") is Presence.DOWN
+    assert rig.fencer.running() == ()
+    assert "fenced" in rig.codes()
+
+
+def test_an_agent_that_wants_it_is_told_which_boot_is_meant() -> None:
+    rig = ControllerRig(cib_with(resources=DEVICE))
+    rig.metadata = agent_metadata(parameters="port boot_id")
+    rig.all_online()
+    lost(rig)
+    want(rig)
+    (agent,) = rig.agents()
+    assert agent.parameters["boot_id"] == "boot-n3"
+
+
+def test_nothing_is_run_before_the_request_is_committed() -> None:
+    rig = rig_with()
+    lost(rig)
+    rig.hold = True
+    want(rig)
+    assert len(requests(rig)) == 1 and rig.agents() == []
+    entry = rig.transit[0]
+    rig.transit.clear()
+    committed = rig._apply(entry, mine=True)
+    rig.give(committed[0])
+    assert rig.agents() == []
+    rig.give(committed[1])
+    assert len(rig.agents()) == 1
+
+
+def test_only_the_named_executor_runs_it() -> None:
+    rig = rig_with()
+    lost(rig)
+    rig.foreign(request_for("n2"))
+    assert rig.agents() == []
+    assert rig.fencer.running() == ()
+
+
+def test_the_target_never_executes_its_own() -> None:
+    rig = rig_with(node="n3")
+    rig.foreign(request_for("n3", target="n3"))
+    assert rig.agents() == []
+    assert not results(rig)[0].confirmed
+
+
+def test_requests_for_the_same_need_are_one() -> None:
+    rig = rig_with()
+    lost(rig)
+    want(rig)
+    want(rig)
+    want(rig, action="off")
+    assert len(requests(rig)) == 1
+    assert len(rig.agents()) == 1
+
+
+def test_a_priority_delay_comes_before_all() -> None:
+    rig = rig_with()
+    lost(rig)
+    want(rig, delay_ms=15_000)
+    assert rig.agents() == []
+    rig.wait(14_000)
+    assert rig.agents() == []
+    rig.wait(2_000)
+    assert len(rig.agents()) == 1
+
+
+def test_a_devices_delay_comes_once() -> None:
+    rig = rig_with(device("f", pcmk_host_list="n3", pcmk_delay_base="3s", pcmk_reboot_retries="2"))
+    lost(rig)
+    want(rig)
+    assert rig.agents() == []
+    rig.wait(3_000)
+    assert len(rig.agents()) == 1
+    rig.agent_exits(rc=1)
+    assert len(rig.agents()) == 2  # the second try at once
+
+
+def test_the_right_is_asked_for_again_after_the_delay() -> None:
+    rig = rig_with(device("f", pcmk_host_list="n3", pcmk_delay_base="3s"))
+    lost(rig)
+    want(rig)
+    rig.rights = msgspec.structs.replace(RIGHTS, fence=False, take_over=False, quorate=False)
+    rig.presence(n2="lost")
+    rig.situation()
+    rig.wait(3_000)
+    assert rig.agents() == []
+    assert not results(rig)[0].confirmed
+
+
+def test_between_views_a_job_waits_and_then_goes_on() -> None:
+    rig = rig_with(device("f", pcmk_host_list="n3", pcmk_delay_base="3s"))
+    lost(rig)
+    want(rig)
+    rig.synced = False
+    rig.situation()
+    rig.wait(3_000)
+    assert rig.agents() == [] and results(rig) == []
+    assert rig.fencer.running() == (requests(rig)[0].id,)
+    rig.synced = True
+    rig.situation()
+    assert len(rig.agents()) == 1
+
+
+def test_a_node_that_is_back_before_anything_was_done_is_not_shot() -> None:
+    rig = rig_with(device("f", pcmk_host_list="n3", pcmk_delay_base="3s"))
+    lost(rig)
+    want(rig)
+    rig.presence(n3="online")
+    rig.situation()
+    rig.wait(3_000)
+    assert rig.agents() == []
+    (result,) = results(rig)
+    assert result.void and "not touched" in result.reason
+
+
+def test_a_node_that_is_back_after_a_failed_try_is_not_tried_again() -> None:
+    rig = rig_with(device("f", pcmk_host_list="n3", pcmk_reboot_retries="5"))
+    lost(rig)
+    want(rig)
+    rig.presence(n3="online")
+    rig.situation()
+    rig.agent_exits(rc=1)
+    assert len(rig.agents()) == 1
+    assert results(rig)[0].void
+
+
+def test_a_member_that_must_be_fenced_is() -> None:
+    """A stop has failed there: that it is a member is no reason to spare it."""
+    rig = rig_with(device("f", pcmk_host_list="n3", pcmk_delay_base="3s"))
+    want(rig)
+    rig.wait(3_000)
+    assert len(rig.agents()) == 1
+
+
+def test_a_newer_boot_voids_the_request() -> None:
+    rig = rig_with(device("f", pcmk_host_list="n3", pcmk_delay_base="3s"))
+    lost(rig)
+    want(rig)
+    rig.state.nodes["n3"].boot_id = "boot-later"
+    rig.situation()
+    rig.wait(3_000)
+    assert rig.agents() == []
+    (result,) = results(rig)
+    assert result.void and not result.confirmed
+    assert rig.state.presence("n3") is not Presence.DOWN
+
+
+def test_a_newer_boot_settles_what_was_owed_before_it_was_asked_for() -> None:
+    rig = rig_with(device("g", pcmk_host_list="n9"))
+    lost(rig)
+    want(rig)  # no device: fails, and will be tried again
+    rig.fencer.want("n3", "reboot", cause="lost", delay_ms=0, timeout_ms=60_000, now=rig.now, state=rig.state)
+    before = len(requests(rig))
+    rig.state.nodes["n3"].boot_id = "boot-later"
+    rig.situation()
+    rig.wait(120_000)
+    assert len(requests(rig)) == before
+
+
+def test_a_request_that_names_an_old_boot_is_void_in_the_log() -> None:
+    rig = rig_with()
+    rig.state.nodes["n3"].boot_id = "boot-later"
+    rig.foreign(request_for("n1"))
+    assert rig.agents() == []
+
+
+def test_a_result_that_is_lost_is_said_again() -> None:
+    rig = rig_with()
+    lost(rig)
+    want(rig)
+    rig.hold = True
+    rig.agent_exits(rc=0)
+    assert rig.fencer.running() == (requests(rig)[0].id,)
+    rig.lose()
+    assert len(results(rig)) == 2
+    rig.deliver()
+    assert rig.state.presence("n3") is Presence.DOWN
+
+
+def test_a_result_found_between_views_is_said_in_the_next() -> None:
+    rig = rig_with()
+    lost(rig)
+    want(rig)
+    rig.synced = False
+    rig.situation()
+    rig.hold = True
+    rig.agent_exits(rc=0)
+    rig.lose()
+    assert len(results(rig)) == 1
+    rig.synced = True
+    rig.situation()
+    assert len(results(rig)) == 2
+    rig.deliver()
+    assert rig.state.presence("n3") is Presence.DOWN
+
+
+def test_without_quorum_suicide_is_done_by_each_member_itself() -> None:
+    for node, ends in (("n1", False), ("n2", True)):
+        rig = rig_with(node=node)
+        rig.rights = msgspec.structs.replace(RIGHTS, fence=False, take_over=False, quorate=False, policy="suicide")
+        rig.presence(n3="lost")
+        rig.situation()
+        want(rig, target="n2")
+        want(rig, target="n3")  # the others are not ours to fence
+        assert [(request.target, request.executor) for request in requests(rig)] == [("n2", "n2")]
+        stops = [effect for effect in rig.effects if isinstance(effect, fx.StopNode)]
+        assert [stop.how for stop in stops] == (["reboot"] if ends else [])
+        assert rig.agents() == []
+
+
+def test_a_request_for_oneself_is_no_suicide_while_there_is_quorum() -> None:
+    rig = rig_with(node="n2")
+    rig.rights = msgspec.structs.replace(RIGHTS, policy="suicide")
+    rig.situation()
+    rig.foreign(request_for("n2", target="n2", devices=()))
+    assert not any(isinstance(effect, fx.StopNode) for effect in rig.effects)
+
+
+def test_devices_are_tried_in_turn() -> None:
+    rig = rig_with(
+        device("a", pcmk_host_list="n3", pcmk_reboot_retries="1") + device("b", pcmk_host_list="n3", agent="fence_b")
+    )
+    lost(rig)
+    want(rig)
+    rig.agent_exits(rc=1, errors="login failed")
+    assert rig.agents()[-1].key.endswith(":2")
+    rig.agent_exits(rc=0)
+    assert results(rig)[0].confirmed and results(rig)[0].device == "b"
+
+
+def test_a_failed_action_is_tried_again_while_there_is_time() -> None:
+    rig = rig_with(device("f", pcmk_host_list="n3"))
+    lost(rig)
+    want(rig)
+    rig.agent_exits(rc=1)
+    assert len(rig.agents()) == 2
+    rig.agent_exits(rc=1, errors="no route\nlogin failed")
+    (result,) = results(rig)
+    assert not result.confirmed
+    assert result.reason == "f reboot: login failed (exit code 1)"
+    said = [each.fields for each in rig.effects if isinstance(each, fx.Report) and each.code == "agent-says"]
+    assert said == [
+        {"device": "f", "step": "reboot", "target": "n3", "text": text} for text in ("no route", "login failed")
+    ]
+    assert "fencing-failed" in rig.codes()
+
+
+def test_a_level_whose_device_fences_another_node_is_passed_over() -> None:
+    """Such a device would switch off a living node, and the lost one would count as off."""
+    levels = '<fencing-level id="l1" target="n3" index="1" devices="bmc-n2"/>'
+    rig = rig_with(device("bmc-n2", pcmk_host_list="n2"), topology=levels)
+    lost(rig)
+    want(rig)
+    assert rig.agents() == [] and not any(result.confirmed for result in results(rig))
+    assert rig.state.presence("n3") is Presence.LOST
+
+
+def test_all_tries_of_a_device_share_its_timeout_so_that_the_next_level_has_its_turn() -> None:
+    levels = (
+        '<fencing-level id="l1" target="n3" index="1" devices="bmc"/>'
+        '<fencing-level id="l2" target="n3" index="2" devices="pdu"/>'
+    )
+    bmc, pdu = device("bmc", pcmk_host_list="n3", pcmk_reboot_retries="5"), device("pdu", pcmk_host_list="n3")
+    rig = rig_with(bmc + pdu, topology=levels)
+    lost(rig)
+    want(rig)
+    while rig.agents()[-1].device == "bmc":
+        rig.wait(25_000)
+        rig.agent_exits(rc=1)
+    assert [(run.device, run.timeout_ms) for run in rig.agents()] == [("bmc", 60_000), ("bmc", 35_000), ("pdu", 60_000)]
+    rig.agent_exits(rc=0)
+    assert results(rig)[0].device == "pdu"
+
+
+def test_a_slow_device_is_asked_for_its_list_as_long_and_as_often_as_configured() -> None:
+    rig = rig_with(device("vcenter", pcmk_list_timeout="70s", pcmk_list_retries="3"))
+    lost(rig)
+    want(rig)
+    rig.agent_exits(rc=1)
+    rig.wait(30_000)
+    rig.agent_exits(rc=0, output="n3\n")
+    assert [(run.action, run.timeout_ms) for run in rig.agents()] == [
+        ("list", 70_000),
+        ("list", 70_000),
+        ("reboot", 60_000),
+    ]
+
+
+def test_metadata_that_does_not_come_takes_nothing_off_the_delay() -> None:
+    rig = ControllerRig(cib_with(resources=DEVICE))
+    rig.metadata = None
+    rig.all_online()
+    lost(rig)
+    want(rig, delay_ms=15_000)
+    rig.wait(14_900)
+    assert rig.agents() == []
+    rig.wait(200)
+    assert len(rig.agents()) == 1
+
+
+def test_who_is_about_to_be_fenced_fences_nobody() -> None:
+    """Two nodes that both could not stop something are not switched off at the same time."""
+    rig = rig_with()
+    rig.presence(n3="down")
+    rig.situation()
+    want(rig, "n1")
+    assert requests(rig)[0].executor == "n2"
+    want(rig, "n2")
+    rig.wait(5_000)
+    assert len(requests(rig)) == 1
+    result = entries.FenceResult(
+        id=requests(rig)[0].id,
+        target="n1",
+        boot_id="boot-n1",
+        action="reboot",
+        executor="n2",
+        device="f",
+        confirmed=False,
+    )
+    rig.foreign(result)
+    rig.wait(1_000)
+    assert [(request.target, request.executor) for request in requests(rig)] == [("n1", "n2"), ("n2", "n1")]
+
+
+def test_metadata_that_comes_while_a_device_is_asked() -> None:
+    """It says that there was nothing to ask."""
+    rig = ControllerRig(cib_with(resources=device("f")))
+    rig.metadata = None
+    rig.all_online()
+    lost(rig)
+    want(rig)
+    rig.wait(5_100)
+    assert [run.action for run in rig.agents()] == ["list"]
+    rig.give(ev.MetadataLoaded(agent="stonith:fence_test", xml=agent_metadata("off monitor metadata")))
+    rig.agent_exits(rc=0)
+    assert rig.agents()[-1].action in ("off", "reboot")
+
+
+def test_a_failed_unfencing_holds_up_no_fencing() -> None:
+    rig = rig_with()
+    rig.presence(n2="down")  # which would take its turn
+    rig.situation()
+    for _ in range(6):
+        began = len(rig.agents())
+        want(rig, action="on")
+        rig.wait(60_000)
+        assert len(rig.agents()) == began + 1
+        rig.agent_exits(rc=1)
+    lost(rig)
+    want(rig, action="off")
+    assert rig.agents()[-1].action == "off"
+
+
+def test_an_operators_off_is_not_done_by_a_reboot() -> None:
+    rig = rig_with()
+    lost(rig)
+    want(rig)
+    asked = protocol.FenceAsked(serial=1, request="q1", target="n3", action="off")
+    rig.carry(rig.fencer.asked(asked, "root", rig.now, rig.state, 1_700_000_000))
+    assert [run.action for run in rig.agents()] == ["reboot"] and rig.fencer.pursues("n3", "off", rig.state)
+    rig.agent_exits(rc=0)
+    rig.wait(0)
+    assert [run.action for run in rig.agents()] == ["reboot", "off"]
+    assert requests(rig)[-1].id == "q1"
+
+
+def test_a_timeout_is_not_tried_again() -> None:
+    rig = rig_with(device("f", pcmk_host_list="n3", pcmk_reboot_timeout="10s"))
+    lost(rig)
+    want(rig)
+    rig.wait(10_000)
+    rig.agent_exits(rc=1, timed_out=True)
+    assert len(rig.agents()) == 1
+    assert (
+        "timed out after" in results(rig)[0].reason and "pcmk_reboot_timeout makes it longer" in results(rig)[0].reason
+    )
+
+
+def test_an_agent_that_cannot_be_ended_is_no_success() -> None:
+    rig = rig_with()
+    lost(rig)
+    want(rig)
+    rig.agent_exits(rc=0, alive=True)
+    assert not results(rig)[0].confirmed
+
+
+def test_no_device_is_a_failure_with_its_reason() -> None:
+    rig = rig_with(device("f", pcmk_host_list="n1 n2"))
+    lost(rig)
+    want(rig)
+    assert results(rig)[0].reason == "no fencing device can fence n3"
+
+
+def refused(rig: ControllerRig) -> None:
+    """Whoever was to do it failed."""
+    for request in requests(rig):
+        if rig.state.fences[request.id].is_open:
+            rig.foreign(
+                entries.FenceResult(
+                    id=request.id,
+                    target="n3",
+                    boot_id="boot-n3",
+                    action="reboot",
+                    executor=request.executor,
+                    device="",
+                    confirmed=False,
+                    reason="no",
+                )
+            )
+
+
+def test_failures_lengthen_the_pause_and_it_is_never_given_up() -> None:
+    rig = rig_with(device("f", pcmk_host_list="n9"))
+    lost(rig)
+    times: list[int] = []
+    for _ in range(9):
+        want(rig)
+        while not rig.state.fences or len(requests(rig)) == len(times):
+            before = rig.now
+            rig.wait(500)
+            assert rig.now - before < 10**12
+        times.append(rig.now // 1_000_000_000)
+        refused(rig)
+    pauses = [later - earlier for earlier, later in zip(times, times[1:], strict=False)]
+    assert pauses == [1, 2, 4, 8, 16, 32, 60, 60]
+
+
+def test_a_node_that_was_back_meanwhile_is_fenced_without_a_pause() -> None:
+    """Its cable was pulled, its fence device failed, it came back; now it is lost again."""
+    rig = rig_with(device("f", pcmk_host_list="n3"))
+    lost(rig)
+    for number in range(1, 4):
+        want(rig)
+        rig.wait(60_000)
+        assert len(requests(rig)) == number
+        refused(rig)
+    rig.presence(n3="online")
+    rig.situation()
+    lost(rig)
+    want(rig)
+    assert len(requests(rig)) == 4 and requests(rig)[-1].attempt == 1
+
+
+def test_an_executor_that_is_lost_leaves_an_unknown_outcome() -> None:
+    rig = rig_with()
+    lost(rig)
+    rig.foreign(request_for("n2"))
+    rig.presence(n2="lost")
+    rig.situation()
+    (result,) = results(rig)
+    assert result.unknown and not result.confirmed
+    assert rig.state.presence("n3") is Presence.LOST
+
+
+def test_an_executor_that_never_answers_leaves_an_unknown_outcome() -> None:
+    rig = rig_with()
+    lost(rig)
+    rig.foreign(request_for("n2"))
+    rig.wait(89_000)
+    assert results(rig) == []
+    rig.wait(2_000)
+    assert results(rig)[0].unknown
+
+
+def test_only_the_dc_judges_that() -> None:
+    rig = rig_with()
+    rig.dc = "n2"
+    lost(rig)
+    rig.foreign(request_for("n2"))
+    rig.wait(120_000)
+    assert results(rig) == []
+
+
+def test_a_lost_request_is_asked_for_again() -> None:
+    rig = rig_with()
+    lost(rig)
+    rig.hold = True
+    want(rig)
+    rig.lose("overflow")
+    rig.wait(300)
+    assert len(requests(rig)) == 2
+
+
+def test_what_a_new_graph_does_not_want_is_dropped() -> None:
+    rig = rig_with()
+    lost(rig)
+    rig.hold = True
+    want(rig)
+    rig.lose("overflow")
+    rig.fencer.want_only(())
+    rig.wait(300)
+    assert len(requests(rig)) == 1
+
+
+def off_and_on() -> ControllerRig:
+    rig = ControllerRig(cib_with(resources=DEVICE))
+    rig.metadata = agent_metadata("on off status monitor")
+    rig.all_online()
+    lost(rig)
+    want(rig)
+    return rig
+
+
+def test_the_node_counts_as_fenced_when_it_is_off() -> None:
+    rig = off_and_on()
+    assert rig.agents()[-1].action == "off"
+    rig.agent_exits(rc=0)
+    assert rig.state.presence("n3") is Presence.DOWN
+    assert rig.agents()[-1].action == "on"
+
+
+def test_a_failed_on_changes_nothing() -> None:
+    rig = off_and_on()
+    rig.agent_exits(rc=0)
+    rig.agent_exits(rc=1)
+    assert len(results(rig)) == 1
+    assert rig.fencer._execution.jobs == {}
+
+
+def test_all_devices_of_a_level_must_succeed() -> None:
+    level = (
+        '<fencing-level id="l" target="n3" index="1" devices="a,b"/>'
+        '<fencing-level id="m" target="n3" index="2" devices="c"/>'
+    )
+    devices = "".join(device(name, pcmk_off_retries="1") for name in "abc")
+    rig = ControllerRig(cib_with(resources=devices, topology=level))
+    rig.metadata = agent_metadata("on off reboot monitor")  # asks nobody: check "none"
+    rig.all_online()
+    lost(rig)
+    want(rig, action="off")
+    rig.agent_exits(rc=0)
+    assert results(rig) == []
+    rig.agent_exits(rc=1)
+    assert results(rig) == []  # the next level
+    rig.agent_exits(rc=0)
+    assert results(rig)[0].confirmed and results(rig)[0].device == "c"
+
+
+def test_metadata_is_asked_for_once() -> None:
+    rig = rig_with()
+    rig.situation()
+    loads = [effect for effect in rig.effects if isinstance(effect, fx.LoadMetadata)]
+    assert [load.agent for load in loads] == ["stonith:fence_test"]
+
+
+def test_metadata_that_cannot_be_read_is_reported() -> None:
+    rig = ControllerRig(cib_with(resources=DEVICE))
+    rig.metadata = b"usage"
+    rig.all_online()
+    assert "fence-agent-metadata" in rig.codes()
+
+
+def test_other_agents_metadata_is_nobodys_business() -> None:
+    rig = rig_with()
+    assert rig.give(ev.MetadataLoaded(agent="ocf:heartbeat:Dummy", xml=b"")) == []
+
+
+def hears_of_its_fencing(**changes: object) -> ControllerRig:
+    rig = rig_with(node="n3")
+    rig.foreign(request_for("n1", target="n3"))
+    facts: dict[str, object] = {
+        "id": "r1",
+        "target": "n3",
+        "boot_id": "boot-n3",
+        "action": "reboot",
+        "executor": "n1",
+        "device": "f",
+        "confirmed": True,
+    }
+    rig.foreign(entries.FenceResult(**(facts | changes)))  # type: ignore[arg-type]
+    return rig
+
+
+def stops(rig: ControllerRig) -> list[str]:
+    return [effect.how for effect in rig.effects if isinstance(effect, fx.StopNode)]
+
+
+@pytest.mark.parametrize("action, how", [("reboot", "reboot"), ("off", "off")])
+def test_a_node_that_hears_of_its_own_fencing_goes_down(action: str, how: str) -> None:
+    rig = hears_of_its_fencing(action=action)
+    assert stops(rig) == [how]
+    assert "fenced-and-alive" in rig.codes()
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [{"confirmed": False}, {"boot_id": "boot-before"}, {"target": "n2", "boot_id": "boot-n2"}, {"action": "on"}],
+)
+def test_only_its_own_confirmed_fencing_of_this_boot_takes_a_node_down(changes: dict[str, object]) -> None:
+    assert stops(hears_of_its_fencing(**changes)) == []
+
+
+def test_nothing_is_kept_of_requests_that_a_view_change_settled() -> None:
+    rig = rig_with()
+    rig.foreign(request_for("n2"))
+    assert list(rig.fencer._open_since) == ["r1"]
+    rig.state.fences["r1"].result = entries.FenceResult(
+        id="r1", target="n3", boot_id="boot-n3", action="reboot", executor="n2", device="", confirmed=False, void=True
+    )
+    rig.situation(view=None)
+    rig.situation()
+    assert not rig.fencer._open_since
+
+
+def test_a_device_that_nobody_can_use_is_named() -> None:
+    """Nobody is told to configure what is there."""
+    rig = ControllerRig(cib_with(resources=DEVICE), node="n1")
+    rig.all_online()
+    rig.presence(n2="lost", n3="lost")
+    rig.situation()
+    effects = rig.fencer.want("n1", "reboot", cause="stop", delay_ms=0, timeout_ms=60_000, now=rig.now, state=rig.state)
+    (told,) = (each for each in effects if isinstance(each, fx.Report))
+    assert (told.code, told.fields["devices"]) == ("fencing-devices-unusable", "f")

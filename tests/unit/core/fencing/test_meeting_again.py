@@ -1,0 +1,160 @@
+"""The target comes back while the order to its power switch is on its way. It cannot be called back: what it does is known to all."""
+
+from __future__ import annotations
+
+import pytest
+
+from quorate.core.quorum.conditions import Presence
+from quorate.model import entries
+from tests.unit.core.controller.rig import ControllerRig
+from tests.unit.core.replication.bus import Bus
+
+from .test_fencer import lost, request_for, requests, results, rig_with, want
+
+
+def test_an_order_that_the_others_do_not_know_of_is_told_again() -> None:
+    """Two sides meet and go on with the state of the other one, the target's own."""
+    rig = rig_with()
+    lost(rig)
+    want(rig)
+    (request,) = requests(rig)
+    rig.state.fences.clear()
+    rig.all_online()
+    assert requests(rig) == [request, request] and rig.state.fences[request.id].is_open
+    lost(rig)
+    want(rig)
+    assert len(requests(rig)) == 2  # the order that is on its way does for this loss, too
+    rig.agent_exits(rc=0)
+    (result,) = results(rig)
+    assert result.confirmed and rig.state.presence("n3") is Presence.DOWN
+    assert len(rig.agents()) == 1
+
+
+def test_the_agent_may_end_before_the_others_know_again() -> None:
+    rig = rig_with()
+    lost(rig)
+    want(rig)
+    rig.state.fences.clear()
+    rig.hold = True
+    rig.all_online()
+    lost(rig)
+    rig.agent_exits(rc=0)
+    assert results(rig) == []
+    rig.deliver()
+    rig.wait(2_000)
+    rig.deliver()
+    assert [result.confirmed for result in results(rig)] == [True]
+    assert rig.state.presence("n3") is Presence.DOWN
+
+
+def test_an_order_that_was_not_given_yet_is_forgotten() -> None:
+    rig = rig_with()
+    lost(rig)
+    want(rig, delay_ms=5_000)
+    rig.state.fences.clear()
+    rig.all_online()
+    rig.wait(10_000)
+    assert rig.agents() == [] and len(requests(rig)) == 1 and rig.fencer.running() == ()
+
+
+@pytest.mark.parametrize("rules", [entries.ORDERS_END, entries.REFUTED_FENCINGS])
+def test_a_target_that_boots_before_the_agent_has_ended_was_fenced(monkeypatch: pytest.MonkeyPatch, rules: int) -> None:
+    """As with a management controller that needs 15 s for each step. The history tells of a success, and when it was. Members of an older
+    release close the request at once, and the logs of all must stay alike."""
+    monkeypatch.setattr(entries, "RULES", rules)
+    bus = Bus(3)
+    bus.members["n1"].replica._running = lambda: ("fence:r1",)  # type: ignore[attr-defined]
+    bus.views(bus.names)
+    former = bus.members["n3"].replica.state.boot_ids["n3"]
+    bus.views(["n1", "n2"], ["n3"])
+    bus.submit("n1", request_for("n1", boot_id=former))
+    bus.run()
+    bus.boot("n3", 3, incarnation=2)
+    bus.views(bus.names)
+    fences = [bus.members[name].replica.state.fences["r1"] for name in bus.names]
+    if rules < entries.ORDERS_END:
+        assert all(fence.result is not None and fence.result.void for fence in fences)
+        return
+    assert all(fence.is_open for fence in fences)
+    said = entries.FenceResult(
+        id="r1",
+        target="n3",
+        boot_id=former,
+        action="reboot",
+        executor="n1",
+        device="f",
+        confirmed=True,
+        reason="",
+        at=47,
+    )
+    bus.submit("n1", said)
+    bus.run()
+    for member in bus.members.values():
+        assert member.replica.state.fences["r1"].result == said
+        assert member.replica.state.presence("n3") is not Presence.DOWN
+
+
+def boots(rig: ControllerRig) -> None:
+    rig.state.nodes["n3"].boot_id = "boot-later"
+    rig.all_online()
+
+
+def test_a_node_that_a_late_order_has_struck_is_fenced_only_if_it_does_not_boot_again() -> None:
+    rig = rig_with()
+    lost(rig)
+    want(rig)
+    rig.wait(6_000)
+    boots(rig)
+    lost(rig)
+    want(rig)
+    assert len(requests(rig)) == 1, "it is lost because of the order that is under way"
+    rig.wait(3_000)
+    rig.agent_exits(rc=0)
+    rig.wait(13_000)
+    assert len(requests(rig)) == 1
+    rig.wait(2_000)
+    assert [request.boot_id for request in requests(rig)] == ["boot-n3", "boot-later"]
+
+
+def test_a_node_that_fails_later_is_fenced_at_once() -> None:
+    rig = rig_with()
+    lost(rig)
+    want(rig)
+    rig.wait(6_000)
+    boots(rig)
+    rig.agent_exits(rc=0)
+    rig.wait(6_000)
+    lost(rig)
+    want(rig)
+    assert len(requests(rig)) == 2
+
+
+def test_an_order_that_has_failed_is_no_reason_to_wait() -> None:
+    rig = rig_with()
+    lost(rig)
+    want(rig)
+    boots(rig)
+    lost(rig)
+    want(rig)
+    rig.agent_exits(rc=1)
+    rig.wait(1)
+    assert len(requests(rig)) == 2
+
+
+def test_nobody_waits_for_an_order_that_hangs() -> None:
+    """The device does not answer, and the node fails once more, for a reason of its own."""
+    rig = rig_with()
+    lost(rig)
+    want(rig)
+    rig.wait(6_000)
+    boots(rig)
+    rig.wait(4_000)
+    lost(rig)
+    want(rig)
+    assert len(requests(rig)) == 1
+    rig.wait(4_000)
+    assert len(requests(rig)) == 1
+    rig.wait(2_000)
+    first, second = requests(rig)
+    assert (first.boot_id, second.boot_id) == ("boot-n3", "boot-later")
+    assert first.executor != second.executor, "the device takes one order at a time from each node"

@@ -1,0 +1,124 @@
+"""Fencings that an operator asks for, and those that one confirms by hand."""
+
+from __future__ import annotations
+
+import pytest
+
+from quorate.core.quorum.conditions import Presence
+from quorate.model import entries
+from quorate.model.messages import protocol
+from tests.build import device
+from tests.unit.core.controller.rig import ControllerRig
+
+from .test_fencer import lost, request_for, requests, results, rig_with
+
+
+def ask(rig: ControllerRig, request: protocol.FenceAsked | protocol.FenceConfirmed) -> None:
+    rig.carry(rig.fencer.asked(request, "root", rig.now, rig.state, 1_700_000_000))
+
+
+def test_an_operators_request_takes_the_same_path_on_any_node() -> None:
+    rig = rig_with()
+    rig.dc = "n2"
+    rig.situation()
+    ask(rig, protocol.FenceAsked(serial=1, request="q1", target="n3", action="off", client="stonith_admin"))
+    (request,) = requests(rig)
+    assert (request.id, request.origin, request.client) == ("q1", "n1", "stonith_admin")
+    rig.agent_exits(rc=0)
+    lost(rig)
+    assert results(rig)[0].confirmed
+    assert rig.fencer.is_final(results(rig)[0])
+
+
+def test_an_unknown_target_is_refused_with_a_reason() -> None:
+    rig = rig_with()
+    ask(rig, protocol.FenceAsked(serial=1, request="q1", target="n9", action="off"))
+    assert results(rig)[0].reason == "no fencing device can fence n9"
+
+
+def test_the_last_member_is_not_fenced_later_either() -> None:
+    """Nobody else is here. When somebody comes, the operator has long given up."""
+    rig = rig_with()
+    lost(rig, "n2")
+    lost(rig, "n3")
+    rig.situation()
+    ask(rig, protocol.FenceAsked(serial=1, request="q1", target="n1", action="reboot"))
+    (result,) = results(rig)
+    assert not result.confirmed and rig.agents() == []
+    assert not rig.fencer.pursues("n1", "reboot", rig.state)
+
+
+def test_what_was_not_begun_in_time_is_never_begun() -> None:
+    rig = rig_with()
+    rig.situation(synced=False)
+    ask(rig, protocol.FenceAsked(serial=1, request="q1", target="n3", action="reboot"))
+    assert rig.fencer.withdraw("n3", "reboot") and not rig.fencer.withdraw("n3", "reboot")
+    rig.all_online()
+    assert requests(rig) == []
+
+
+def test_who_gives_up_does_not_withdraw_what_the_cluster_wants() -> None:
+    """Its own fencing waits after a failure, and has the same need."""
+    rig = rig_with()
+    rig.situation(synced=False)
+    rig.carry(
+        rig.fencer.want("n3", "reboot", cause="lost", delay_ms=0, timeout_ms=60_000, now=rig.now, state=rig.state)
+    )
+    assert not rig.fencer.withdraw("n3", "reboot")
+    rig.all_online()
+    assert [request.target for request in requests(rig)] == ["n3"]
+
+
+def test_an_operators_confirmation_settles_the_debt() -> None:
+    rig = rig_with()
+    lost(rig)
+    rig.foreign(request_for("n2"))
+    ask(rig, protocol.FenceConfirmed(serial=1, request="c1", target="n3", client="stonith_admin"))
+    (result,) = results(rig)
+    assert result.by_hand and result.confirmed and result.id == "r1"
+    assert rig.state.presence("n3") is Presence.DOWN
+
+
+def test_a_living_member_is_not_confirmed_off() -> None:
+    rig = rig_with()
+    ask(rig, protocol.FenceConfirmed(serial=1, request="c1", target="n3"))
+    assert not results(rig)[0].confirmed
+    assert rig.state.presence("n3") is Presence.ONLINE
+
+
+def test_an_operators_request_voided_by_a_view_change_is_asked_again() -> None:
+    rig = rig_with()
+    ask(rig, protocol.FenceAsked(serial=1, request="q1", target="n3", action="off"))
+    fence = rig.state.fences["q1"]
+    fence.result = entries.FenceResult(
+        id="q1", target="n3", boot_id="boot-n3", action="off", executor="n1", device="", confirmed=False, void=True
+    )
+    rig.situation()
+    assert len(requests(rig)) == 2
+
+
+@pytest.mark.parametrize("void_in_log", [True, False])
+def test_an_operators_request_that_another_one_served_is_asked_for_when_that_is_void(void_in_log: bool) -> None:
+    """The DC's request was open and served as well; it comes to nothing, and the target is what it was."""
+    rig = rig_with()
+    rig.dc = "n2"
+    rig.situation()
+    rig.foreign(request_for("n2", client="quorate-controller"))
+    ask(rig, protocol.FenceAsked(serial=1, request="q1", target="n3", action="reboot"))
+    assert requests(rig) == [] and rig.fencer.pursues("n3", "reboot", rig.state)
+    void = entries.FenceResult(
+        id="r1", target="n3", boot_id="boot-n3", action="reboot", executor="n2", device="", confirmed=False, void=True
+    )
+    if void_in_log:
+        assert not rig.fencer.is_final(void)
+        rig.foreign(void)
+    else:
+        rig.state.fences["r1"].result = void
+    rig.situation()
+    assert [request.origin for request in requests(rig)] == ["n1"]
+
+
+def test_devices_are_listed() -> None:
+    rig = rig_with(device("a", pcmk_host_list="n1") + device("b", pcmk_host_list="n3"))
+    assert rig.fencer.devices(rig.state) == ("a", "b")
+    assert rig.fencer.devices(rig.state, "n3") == ("b",)

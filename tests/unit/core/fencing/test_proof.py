@@ -1,0 +1,88 @@
+"""Agents that say "off" though nothing has ended the node: they are not counted on, and everybody who looks is told."""
+
+from __future__ import annotations
+
+import pytest
+
+from quorate.core.manager.clients.status_page import untrusted_devices
+from quorate.model.cib import status
+from quorate.model.fencing.advice import fencing_findings, unfenceable_nodes
+from quorate.model.fencing.agents import UNGUARDED
+from quorate.model.migration.configuration import differences
+from quorate.model.migration.members import Member
+from quorate.model.words import in_words
+from tests.build import device
+from tests.unit.core.controller.rig import ControllerRig, cib_with
+
+from .test_fencer import results, want
+
+ALL = {"pcmk_host_list": "n1 n2 n3"}
+LEVEL = '<fencing-level id="l{0}" target-pattern="n" index="{0}" devices="{1}"/>'
+
+
+def lost(rig: ControllerRig) -> ControllerRig:
+    rig.dc = "n1"
+    rig.presence(n1="online", n2="online", n3="lost")
+    rig.situation()
+    want(rig)
+    return rig
+
+
+@pytest.mark.parametrize(
+    "agent",
+    [
+        "fence_sbd",
+        "fence_dummy",
+        "fence_heuristics_ping",
+        "fence_crosslink",
+        "fence_compute",
+        "fence_evacuate",
+        "external/sbd",
+    ],
+)
+def test_a_device_that_ends_nobody_is_not_run_and_its_node_stays_unclean(agent: str) -> None:
+    cib = cib_with(resources=device("sbd", agent=agent, **ALL))
+    rig = lost(ControllerRig(cib))
+    assert rig.agents() == []
+    assert not any(result.confirmed for result in results(rig))
+    assert agent in results(rig)[0].reason  # the history says why
+    said = [in_words(each) for each in fencing_findings(cib, 0)]
+    assert any(each.startswith(f"sbd: {agent} ") or each.startswith(f"sbd: stonith:{agent} ") for each in said), said
+    assert [each.node for each in unfenceable_nodes(cib, 0, has_watchdogs=False)] == ["n1", "n2", "n3"]
+    assert not unfenceable_nodes(cib, 0, has_watchdogs=True)
+    (banner,) = untrusted_devices(rig.state)
+    assert in_words(banner).startswith(f"sbd ({agent}) FENCES NOBODY")
+    members = [
+        Member(name=f"n{number}", id=number, former_id=str(number), votes=1, addresses={}) for number in (1, 2, 3)
+    ]
+    assert any(agent in str(each) for each in differences(cib, members, 0))
+
+
+def test_what_only_checks_is_used_beside_a_device_that_ends_the_node() -> None:
+    both = device("ping", agent="fence_heuristics_ping", **ALL) + device("power", **ALL)
+    cib = cib_with(resources=both, topology=LEVEL.format(1, "ping,power"))
+    assert fencing_findings(cib, 0) == []
+    assert [run.device for run in lost(ControllerRig(cib)).agents()] == ["ping"]
+    alone = cib_with(resources=both)  # each a level of its own: then its word alone would count
+    assert [run.device for run in lost(ControllerRig(alone)).agents()] == ["power"]
+    assert "only checks" in in_words(fencing_findings(alone, 0)[0])
+
+
+def test_kdump_is_believed_and_is_no_way_to_end_a_node_that_hangs() -> None:
+    kdump = device("kdump", agent="fence_kdump", **ALL)
+    alone = cib_with(resources=kdump)
+    assert [run.device for run in lost(ControllerRig(alone)).agents()] == ["kdump"]
+    assert "only hears that a kernel has crashed" in in_words(fencing_findings(alone, 0)[0])
+    assert len(unfenceable_nodes(alone, 0, has_watchdogs=False)) == 3
+    levels = LEVEL.format(1, "kdump") + LEVEL.format(2, "power")
+    assert fencing_findings(cib_with(resources=kdump + device("power", **ALL), topology=levels), 0) == []
+
+
+def test_what_takes_the_disks_away_counts_unless_the_node_says_that_nothing_there_looks_for_it() -> None:
+    cib = cib_with(resources=device("disks", agent="fence_scsi", **ALL))
+    assert fencing_findings(cib, 0) == []
+    rig = ControllerRig(cib)
+    status.set_attribute(rig.state.cib, "n3", UNGUARDED, "fence_scsi fence_mpath")
+    assert lost(rig).agents() == []
+    said = [in_words(each) for each in fencing_findings(rig.state.cib, 0)]
+    assert "link the agent's script fence_scsi_check" in said[0] and "node n3 cannot be fenced" in said[1]

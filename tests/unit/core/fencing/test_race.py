@@ -1,0 +1,461 @@
+"""Two halves that may both fence (scenario S3): the side that serves and is well is first, and one is always first."""
+
+from __future__ import annotations
+
+import pytest
+
+from quorate.core import effects as fx
+from quorate.core import events as ev
+from quorate.core.fencing import race
+from quorate.core.fencing.last_owners import LastOwners
+from quorate.core.fencing.race import NOTICE_TOKENS, RETRY_TOKENS, UNMEASURED_MS, UNMEASURED_RETRIES_MS
+from quorate.core.replication.apply import bump_status
+from quorate.model.cib import options_at, status
+from quorate.model.cib.private import set_private
+from quorate.model.engine import group
+from quorate.model.entries import ActionResult
+from quorate.model.fencing.devices import read_devices
+from quorate.model.ids import MILLISECOND, SECOND, NodeId, ViewId
+from quorate.model.store import won
+from tests.build import device
+from tests.unit.core.controller.rig import WALL, ControllerRig, cib_with, operation, synapse
+
+from .test_fencer import want
+
+# With a token of a second, and a device that nobody has seen working:
+HEAD_START_MS = NOTICE_TOKENS * 1_000 + UNMEASURED_MS + UNMEASURED_RETRIES_MS
+APART_MS = (
+    round((NOTICE_TOKENS - RETRY_TOKENS) * 1_000) + UNMEASURED_MS
+)  # the least time between orders of the two nodes
+
+
+def started(rig: ControllerRig, node: str, resource: str, promoted: bool = False) -> ActionResult:
+    """A resource runs on a node, by its history. Returns the last result that says so."""
+    for call, what in enumerate(("start", "promote") if promoted else ("start",), 1):
+        result = ActionResult(
+            key=f"{call}:1:0:u",
+            node=node,
+            executor=node,
+            resource=resource,
+            agent_class="ocf",
+            provider="heartbeat",
+            agent="Dummy",
+            operation=what,
+            interval_ms=0,
+            rc=0,
+            status=0,
+            call_id=call,
+            reason="",
+            started_at=WALL,
+        )
+        status.record_result(rig.state.cib, result)
+    return result
+
+
+def half(
+    node: str,
+    serves: str = "n1",
+    options: dict[str, str] | None = None,
+    has_just_begun: bool = False,
+    second_device: bool = False,
+    **delays: str,
+) -> ControllerRig:
+    """One of two nodes that have just lost each other; `serves` had the service when they last agreed. `has_just_begun`: its manager has
+    never been in a view with the other one."""
+    resources = device("f", pcmk_host_list="n1 n2", **delays) + (
+        '<primitive id="web" class="ocf" provider="heartbeat" type="Dummy"/>'
+    )
+    resources += device("g", pcmk_host_list="n1 n2") if second_device else ""
+    rig = ControllerRig(cib_with(options, resources=resources), node=node)
+    del rig.state.nodes["n3"]
+    rig.exclusive = False
+    rig.presence(n1="online", n2="online")
+    if not has_just_begun:
+        rig.fencer.last_owners.enter_view([rig.state.record(each).id for each in ("n1", "n2")])
+    if serves:
+        started(rig, serves, "web")
+    rig.situation()
+    rig.presence(**{"n2" if node == "n1" else "n1": "lost"})
+    rig.situation()
+    return rig
+
+
+def just_parted(rig: ControllerRig, node: str, other: str) -> LastOwners:
+    """What a node knows that has lost the other one."""
+    serving = LastOwners()
+    serving.enter_view([rig.state.record(each).id for each in (node, other)])
+    serving.enter_view([rig.state.record(node).id])
+    return serving
+
+
+def first_shot_ms(rig: ControllerRig) -> int:
+    want(rig, target="n2" if rig.node == "n1" else "n1")
+    for waited in range(0, 40_000, 250):
+        if any(agent.action != "status" for agent in rig.agents()):
+            return waited
+        rig.wait(250)
+    raise AssertionError("it never shoots")
+
+
+@pytest.mark.parametrize("serves", ["n1", "n2", ""])
+def test_the_one_that_serves_is_first_and_never_are_both(serves: str) -> None:
+    shots = {node: first_shot_ms(half(node, serves)) for node in ("n1", "n2")}
+    right = serves or "n1"  # with nothing between them the lower id
+    assert shots[right] == 0
+    assert shots["n2" if right == "n1" else "n1"] == HEAD_START_MS
+
+
+@pytest.mark.parametrize("serves", ["n1", "n2", ""])
+@pytest.mark.parametrize("begun", [("n1",), ("n2",), ("n1", "n2")])
+def test_a_manager_that_has_just_begun_shoots_last(begun: tuple[str, ...], serves: str) -> None:
+    """It was replaced while the other node was about to fence this one, and does not know what that one serves."""
+    known = "" if len(begun) == 2 else serves
+    shots = {
+        node: first_shot_ms(half(node, "" if node in begun else known, has_just_begun=node in begun))
+        for node in ("n1", "n2")
+    }
+    first, last = sorted(shots, key=lambda node: shots[node])
+    assert shots[last] - shots[first] >= HEAD_START_MS
+    assert last in begun
+
+
+def test_a_third_node_that_was_away_before_is_on_neither_side() -> None:
+    """It has the lowest id, and is only being added: both would think that the other side should win, and both would shoot."""
+    waits = []
+    for node, other in (("n2", "n3"), ("n3", "n2")):
+        rig = ControllerRig(cib_with(None, resources=device("f", pcmk_host_list="n1 n2 n3")), node=node)
+        rig.presence(n1="unseen", n2="online", n3="online")
+        apart = ev.Situation(
+            view=None,
+            synced=True,
+            node=node,
+            dc=node,
+            online=(node,),
+            graced=(),
+            absent=("n1", other),
+            rights=rig.rights,
+            boot_ids=(),
+            incarnation=7,
+            exclusive=False,
+        )
+        rig.presence(**{other: "lost"})
+        known = (read_devices(rig.state.cib), 0, options_at(rig.state.cib, WALL), 1_000)
+        position = race.position(rig.state, apart, other, *known, just_parted(rig, node, other))
+        assert position is not None
+        waits.append(position.first_delay_ms)
+    assert waits == [0, HEAD_START_MS]
+
+
+def test_against_an_earlier_release_the_delay_is_the_one_that_it_knows() -> None:
+    rig = half("n2")
+    rig.fencer.last_owners.has_earlier_release = True
+    assert first_shot_ms(rig) == 7_000
+
+
+def shots_ms(rig: ControllerRig, fails_after_ms: int) -> list[int]:
+    """Return the times of all orders within two minutes, to devices that refuse each of them after so long."""
+    orders: dict[str, int] = {}
+    target = "n2" if rig.node == "n1" else "n1"
+    began, failures = rig.now, -1
+    while rig.now - began < 120 * SECOND:
+        if rig.codes().count("fencing-failed") > failures:
+            failures = rig.codes().count("fencing-failed")
+            want(rig, target=target)
+        agent = next((agent for agent in rig.agents() if agent.action != "status" and agent.key not in orders), None)
+        if agent is None:
+            rig.wait(50)
+            continue
+        orders[agent.key] = (rig.now - began) // MILLISECOND
+        rig.wait(fails_after_ms)
+        rig.give(ev.AgentExited(key=agent.key, rc=1))
+    return list(orders.values())
+
+
+@pytest.mark.parametrize("has_levels", [False, True])
+@pytest.mark.parametrize("ill", ["", "n1", "n2"])
+@pytest.mark.parametrize("fails_after_ms", [(250, 250), (250, 2500), (3750, 1000), (9000, 250)])
+def test_while_the_device_fails_the_sides_take_turns(
+    ill: str, fails_after_ms: tuple[int, int], has_levels: bool
+) -> None:
+    """It may work again at any moment, and then both would be switched off. That holds for a second try and for the next level too."""
+    shots = []
+    for node, after_ms in zip(("n1", "n2"), fails_after_ms, strict=True):
+        rig = half(node, second_device=has_levels)
+        if node == ill:
+            status.set_attribute(rig.state.cib, node, "#health-smart", "red")
+        shots.append(shots_ms(rig, after_ms))
+    assert min(map(len, shots)) > 1
+    assert min(abs(one - other) for one in shots[0] for other in shots[1]) >= APART_MS - 50, shots
+
+
+@pytest.mark.parametrize(("options", "delay_ms"), [({}, HEAD_START_MS), ({"priority-fencing-delay": "15s"}, 15_000)])
+def test_the_serving_node_retries_while_its_delay_leaves_room(options: dict[str, str], delay_ms: int) -> None:
+    shots = [at for at in shots_ms(half("n1", options=options), 250) if at < 2 * delay_ms]
+    assert len(shots) >= 6
+    assert delay_ms - APART_MS - 1_250 <= shots[-1] <= delay_ms - APART_MS
+
+
+def test_the_serving_node_uses_each_of_its_turns() -> None:
+    shots = shots_ms(half("n1"), 250)
+    assert {at // HEAD_START_MS for at in shots} >= {0, 2, 4, 6, 8, 10}
+
+
+def test_a_standby_whose_own_links_are_down_tries_once_a_minute() -> None:
+    rig = half("n2", options={"priority-fencing-delay": "3s"})
+    rig.fencer.handle(
+        group.Diagnosis(code="send-error", peer=None, link="net0", fields={"cause": "network is down"}), rig.moment
+    )
+    turns = sorted({at // 3_000 for at in shots_ms(rig, 250)})
+    assert turns[0] == 3 and turns[1] - turns[0] >= 20
+
+
+def test_a_node_that_waits_for_a_later_turn_notices_that_the_target_is_off() -> None:
+    """The serving node lost its power while the device was out of order, and a direct cable lost its carrier with it."""
+    rig = half("n2")
+    status.set_attribute(rig.state.cib, "n2", "#health-smart", "red")
+    first_shot_ms(rig)
+    while "fencing-failed" not in rig.codes():
+        rig.agent_exits(rc=1)
+    want(rig, target="n1")
+    rig.wait(1_000)
+    rig.agent_exits(rc=1)
+    rig.wait(10_000)
+    assert rig.agents()[-1].action == "status"
+    rig.agent_exits(rc=2)
+    assert rig.agents()[-1].action == "reboot"
+
+
+def test_what_one_side_did_before_it_noticed_the_loss_does_not_count() -> None:
+    """The DC stops its service in the second between the cut and the notice; the other side does not hear of it."""
+    shots = {}
+    for node in ("n1", "n2"):
+        rig = half(node, "n1")
+        rig.presence(n1="online", n2="online")
+        serving = rig.fencer.last_owners
+        serving.enter_view((1, 2))
+        serving.note(10, rig.state)
+        if node == "n1":
+            status.erase_node(rig.state.cib, "n1")
+            bump_status(rig.state)
+            serving.note(11, rig.state)
+        serving.leave_view(lambda index: index <= 10)
+        serving.enter_view((1,) if node == "n1" else (2,))
+        rig.presence(**{"n2" if node == "n1" else "n1": "lost"})
+        rig.situation()
+        shots[node] = first_shot_ms(rig)
+    assert shots == {"n1": 0, "n2": HEAD_START_MS}
+
+
+@pytest.mark.parametrize(
+    ("is_new", "shots"), [(True, {"n1": HEAD_START_MS, "n2": 0}), (False, {"n1": 0, "n2": HEAD_START_MS})]
+)
+def test_the_node_of_a_primary_in_the_store_is_first_if_both_know_of_it(is_new: bool, shots: dict[str, int]) -> None:
+    """n1 runs a service of the cluster, n2 has the key of Patroni's primary. A member of an earlier release does not count it."""
+    found = {}
+    for node in ("n1", "n2"):
+        rig = half(node, "n1")
+        rig.presence(n1="online", n2="online")
+        serving = rig.fencer.last_owners
+        serving.enter_view((1, 2))
+        set_private(rig.state.cib, "n2", won.ATTRIBUTE, won.text_of(won.Won(keys=1)))
+        bump_status(rig.state)
+        serving.note(10, rig.state, with_won=is_new)
+        serving.leave_view(lambda index: True)
+        serving.enter_view((1,) if node == "n1" else (2,))
+        rig.presence(**{"n2" if node == "n1" else "n1": "lost"})
+        rig.situation()
+        found[node] = first_shot_ms(rig)
+    assert found == shots
+
+
+def test_what_all_have_confirmed_counts_until_a_node_comes() -> None:
+    rig = half("n1", serves="")
+    serving = rig.fencer.last_owners
+    serving.enter_view((1, 2))
+    serving.note(10, rig.state)
+    started(rig, "n1", "web")
+    bump_status(rig.state)
+    serving.note(11, rig.state)
+    serving.leave_view(lambda index: True)
+    serving.enter_view((1,))
+    assert serving.shared is not None and serving.shared["n1"] == (0, 0, 1)
+    serving.leave_view(lambda index: True)
+    serving.enter_view((1,))
+    assert serving.shared is not None, "another view of the same node alone"
+    serving.enter_view((1, 2))
+    assert serving.shared is None
+
+
+def test_whoever_is_ill_the_shots_are_a_head_start_apart() -> None:
+    def shot(node: str, is_ill: bool) -> int:
+        rig = half(node)
+        if is_ill:
+            status.set_attribute(rig.state.cib, node, "#health-smart", "red")
+        return first_shot_ms(rig)
+
+    times = {(node, is_ill): shot(node, is_ill) for node in ("n1", "n2") for is_ill in (True, False)}
+    assert all(
+        abs(times["n1", one] - times["n2", other]) >= HEAD_START_MS for one in (True, False) for other in (True, False)
+    )
+    assert times["n1", True] > times["n2", False] and times["n1", True] < times["n2", True]
+
+
+@pytest.mark.parametrize(("rc", "waited_ms"), [(2, 0), (0, HEAD_START_MS), (1, HEAD_START_MS)])
+def test_a_target_without_power_shoots_at_nobody_and_is_not_waited_for(rc: int, waited_ms: int) -> None:
+    rig = half("n2")
+    want(rig, target="n1")
+    (look,) = rig.agents()
+    assert look.action == "status"
+    rig.give(ev.AgentExited(key=look.key, rc=rc))
+    for waited in range(0, 30_000, 250):
+        if len(rig.agents()) > 1:
+            assert waited == waited_ms and rig.agents()[1].action == "reboot"
+            return
+        rig.wait(250)
+    raise AssertionError("it never shoots")
+
+
+def test_one_whose_own_links_cannot_send_is_last_even_if_it_serves() -> None:
+    rig = half("n1")
+    trouble = group.Diagnosis(code="send-error", peer=None, link="net0", fields={"cause": "network is down"})
+    rig.fencer.handle(trouble, rig.moment)
+    assert first_shot_ms(rig) > first_shot_ms(half("n2"))
+    rig = half("n1")
+    rig.fencer.handle(trouble, rig.moment)
+    rig.fencer.handle(group.LinkChanged(peer=NodeId(2), link="net0", up=True, cause="heard"), rig.moment)
+    assert first_shot_ms(rig) == 0, "that is over"
+
+
+def test_one_that_a_health_agent_marked_red_is_last() -> None:
+    rig = half("n1")
+    status.set_attribute(rig.state.cib, "n1", "#health-smart", "red")
+    assert first_shot_ms(rig) == 2 * HEAD_START_MS
+
+
+def test_promoted_and_important_weigh_more_than_many() -> None:
+    rig = half("n1", serves="")
+    for name in ("a", "b", "c"):
+        started(rig, "n1", name)
+    started(rig, "n2", "db", promoted=True)
+    assert race.weight(rig.state, ["n2"]) > race.weight(rig.state, ["n1"])
+    important = (
+        '<group id="g"><primitive id="top" class="ocf" type="Dummy"/><meta_attributes id="m">'
+        '<nvpair id="p" name="priority" value="10"/></meta_attributes></group>'
+    )
+    rig = ControllerRig(cib_with(resources=important))
+    started(rig, "n3", "top")
+    started(rig, "n2", "db", promoted=True)
+    assert race.weight(rig.state, ["n3"]) > race.weight(rig.state, ["n2"])
+
+
+@pytest.mark.parametrize(
+    ("options", "delays"),
+    [({"priority-fencing-delay": "0"}, {}), ({}, {"pcmk_delay_base": "n9:5s"}), ({}, {"pcmk_delay_max": "3s"})],
+)
+def test_what_an_administrator_has_chosen_counts_instead(options: dict[str, str], delays: dict[str, str]) -> None:
+    rig = half("n2", options=options, **delays)
+    want(rig, target="n1")
+    assert "fencing-head-start" not in rig.codes()
+
+
+def test_a_longer_head_start_for_slow_devices_needs_no_priorities() -> None:
+    shots = {node: first_shot_ms(half(node, "n2", options={"priority-fencing-delay": "3s"})) for node in ("n1", "n2")}
+    assert shots == {"n2": 0, "n1": 3_000}
+
+
+def test_a_graph_that_counts_otherwise_does_not_let_both_wait() -> None:
+    """It gives the delay to the shot of the node that serves, as the scheduler does where that is connected to a remote node."""
+    rig = half("n2", "n2", options={"priority-fencing-delay": "3s"})
+    want(rig, target="n1", delay_ms=3_000)
+    assert [agent.action for agent in rig.agents()] == ["reboot"]
+
+
+def test_there_is_no_race_where_only_one_side_can_have_the_right() -> None:
+    rig = half("n2")
+    rig.situation(exclusive=True)
+    assert first_shot_ms(rig) == 0
+
+
+def test_a_node_whose_manager_alone_is_gone_shoots_at_nobody() -> None:
+    rig = half("n2")
+    view = group.View(id=ViewId(99, 1), nodes=(NodeId(1), NodeId(2)), members=(NodeId(2),), transitional=())
+    rig.situation(view=view)
+    assert first_shot_ms(rig) == 0
+
+
+def test_a_member_that_must_be_fenced_is_not_given_time() -> None:
+    rig = half("n2")
+    rig.presence(n1="online")
+    rig.situation()
+    assert first_shot_ms(rig) == 0
+
+
+def test_what_was_done_while_the_graph_was_made_is_not_done_twice() -> None:
+    """The graph was scheduled before the result came; its node is off by then."""
+    from tests.unit.core.controller.rig import fencing
+
+    rig = ControllerRig(cib_with(resources=device("f", pcmk_host_list="n1 n2 n3")))
+    rig.all_online()
+    rig.presence(n3="lost")
+    rig.situation()
+    rig.schedule()  # of the members as they were before
+    rig.state.nodes["n3"].presence = type(rig.state.presence("n3"))("down")
+    rig.schedule(synapse(fencing(1, "n3")), synapse(operation(2, "start", "web", "n1"), 1))
+    assert rig.agents() == []
+    assert [request.resource for request in rig.requests()] == ["web"]
+    assert not any(isinstance(effect, fx.RunFenceAgent) for effect in rig.effects)
+
+
+def test_one_entry_has_one_resource_counted_anew(monkeypatch: pytest.MonkeyPatch) -> None:
+    """With hundreds of resources the count of all, for each result of an action, held the manager up. The sum is the same."""
+    rig = half("n1", serves="")
+    serving = rig.fencer.last_owners
+    serving.enter_view((1, 2))
+    for number in range(20):
+        started(rig, "n1", f"d{number}")
+    bump_status(rig.state)
+    serving.note(10, rig.state)
+    looked: list[str] = []
+    monkeypatch.setattr(
+        "quorate.core.fencing.last_owners.resource_priority", lambda cib, resource: looked.append(resource) or 0
+    )
+    result = started(rig, "n2", "web")
+    bump_status(rig.state)
+    serving.applied(result)
+    serving.note(11, rig.state)
+    assert looked == ["web"]
+    serving.leave_view(lambda index: True)
+    serving.enter_view((1,))
+    assert serving.shared == {node: race.load(rig.state, node) for node in rig.state.nodes}
+    assert serving.shared["n1"] == (0, 0, 20) and serving.shared["n2"] == (0, 0, 1)
+
+
+@pytest.mark.parametrize("connected", ["n1", "n2"])
+def test_what_runs_in_a_guest_counts_for_the_node_that_has_the_guest(connected: str) -> None:
+    """Both virtual machines run; the service is in the guest of one of them."""
+    rigs = {}
+    for node in ("n1", "n2"):
+        guests = "".join(
+            f'<primitive id="vm{each}" class="ocf" provider="heartbeat" type="Dummy"><meta_attributes id="vm{each}-m">'
+            f'<nvpair id="vm{each}-r" name="remote-node" value="g{each}"/></meta_attributes></primitive>'
+            for each in ("n1", "n2")
+        )
+        resources = (
+            device("f", pcmk_host_list="n1 n2")
+            + guests
+            + '<primitive id="web" class="ocf" provider="heartbeat" type="Dummy"/>'
+        )
+        rig = rigs[node] = ControllerRig(cib_with(None, resources=resources), node=node)
+        del rig.state.nodes["n3"]
+        rig.exclusive = False
+        rig.presence(n1="online", n2="online")
+        rig.fencer.last_owners.enter_view([rig.state.record(each).id for each in ("n1", "n2")])
+        for each in ("n1", "n2"):
+            started(rig, each, f"vm{each}")
+            started(rig, each, f"g{each}")  # the connection
+        started(rig, f"g{connected}", "web")
+        rig.situation()
+        rig.presence(**{"n2" if node == "n1" else "n1": "lost"})
+        rig.situation()
+    shots = {node: first_shot_ms(rig) for node, rig in rigs.items()}
+    assert shots == {connected: 0, "n1" if connected == "n2" else "n2": HEAD_START_MS}

@@ -1,0 +1,96 @@
+"""A device that says "off" of a node that runs on: everybody learns of it, and it is not relied upon until it has fenced that node."""
+
+from __future__ import annotations
+
+from quorate.core.manager.clients.status_page import fence_records, untrusted_devices
+from quorate.core.quorum.conditions import Presence
+from quorate.core.replication.refuted import RAN_ON, liars, refute
+from quorate.model.engine.group import View
+from quorate.model.ids import ViewId
+from quorate.model.messages import protocol
+from quorate.model.words import in_words
+from tests.build import device
+from tests.unit.core.controller.rig import WALL, ControllerRig
+
+from .test_fencer import DEVICE, lost, results, rig_with, want
+
+
+def returns(rig: ControllerRig, boot_id: str = "boot-n3") -> None:
+    rig.state.nodes["n3"].boot_id = boot_id
+    rig.presence(n3="online")
+    rig.situation()
+
+
+def test_a_member_that_stays_after_its_power_is_off_proves_the_device_wrong() -> None:
+    rig = rig_with()
+    want(rig)
+    rig.agent_exits(rc=0)
+    rig.wait(9_000)
+    assert results(rig) == []  # a member that is off leaves the view within this time
+    rig.wait(1_500)
+    (result,) = results(rig)
+    assert result.confirmed and result.reason == RAN_ON  # it hears this, and ends itself
+    assert liars(rig.state) == {"f": "n3"}
+    assert fence_records(rig.state)[0].state == "failed"
+    assert "fencing-refuted" in rig.codes()
+    assert [in_words(each).partition(":")[0] for each in untrusted_devices(rig.state)] == [
+        "f SAID THAT n3 IS OFF, AND n3 RAN ON"
+    ]
+
+
+def test_a_device_that_lied_fences_no_lost_node_until_it_has_proved_itself() -> None:
+    rig = rig_with()
+    lost(rig)
+    want(rig)
+    rig.agent_exits(rc=0)
+    assert results(rig)[0].confirmed and liars(rig.state) == {}
+    refute(rig.state, "n3", "boot-n3")  # it comes back from the same boot
+    returns(rig, "boot-later")
+    assert liars(rig.state) == {"f": "n3"}
+    for node in ("n2", "n3"):  # the next loss, of whichever node
+        lost(rig, node)
+        want(rig, node)
+        assert len(rig.agents()) == 1
+        assert not results(rig)[-1].confirmed and "f is not trusted: it said that n3 is off" in results(rig)[-1].reason
+        rig.presence(**{node: "online"})
+        rig.situation()
+    asked = protocol.FenceAsked(serial=1, request="q1", target="n3", action="reboot")  # the test that the status names
+    rig.carry(rig.fencer.asked(asked, "root", rig.now, rig.state, WALL))
+    assert len(rig.agents()) == 2
+    rig.agent_exits(rc=0)
+    lost(rig)
+    assert results(rig)[-1].confirmed and liars(rig.state) == {}
+
+
+def test_an_engine_that_is_still_heard_is_no_node_that_is_off() -> None:
+    """Its manager is gone, so it would not hear that it was fenced: the next device is asked."""
+    rig = rig_with(DEVICE + DEVICE.replace('"f', '"g').replace('"ge', '"fe'))
+    lost(rig)
+    view = View(id=ViewId(9, 1), nodes=(1, 2, 3), members=(1, 2), transitional=())
+    rig.situation(view=view)
+    want(rig)
+    rig.agent_exits(rc=0)
+    rig.wait(10_500)
+    assert results(rig) == [] and [run.device for run in rig.agents()] == ["f", "g"]
+    rig.agent_exits(rc=0)
+    rig.situation(view=View(id=ViewId(10, 1), nodes=(1, 2), members=(1, 2), transitional=()))
+    assert results(rig)[0].device == "g" and rig.state.presence("n3") is Presence.DOWN
+
+
+def test_a_wrong_word_of_a_person_is_no_fault_of_a_device() -> None:
+    rig = rig_with()
+    lost(rig)
+    asked = protocol.FenceConfirmed(serial=1, request="c1", target="n3")
+    rig.carry(rig.fencer.asked(asked, "root", rig.now, rig.state, WALL))
+    refute(rig.state, "n3", "boot-n3")
+    assert liars(rig.state) == {}
+
+
+def test_a_node_whose_disks_were_taken_away_runs_until_its_watchdog_resets_it() -> None:
+    rig = rig_with(device("f", agent="fence_scsi", pcmk_host_list="n1 n2 n3"))
+    want(rig)
+    rig.agent_exits(rc=0)
+    (result,) = results(rig)
+    assert result.confirmed and not result.reason
+    refute(rig.state, "n3", "boot-n3")  # it was cut off, and came back before that
+    assert liars(rig.state) == {}

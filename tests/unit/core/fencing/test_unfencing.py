@@ -1,0 +1,81 @@
+"""Unfencing: `on` for a node that joins, by another node or on the node itself, and what is written down about it."""
+
+from __future__ import annotations
+
+import pytest
+
+from quorate.core.fencing.plan import levels_for
+from quorate.core.quorum.conditions import Presence
+from quorate.model import entries
+from quorate.model.fencing.devices import parse_agent
+from tests.build import device
+from tests.unit.core.controller.rig import ControllerRig, agent_metadata, cib_with, fencing, operation, synapse
+
+from .test_fencer import requests, results
+
+
+def rig_with(on: str) -> ControllerRig:
+    rig = ControllerRig(cib_with(resources=device("f", pcmk_host_list="n1 n2 n3")))
+    rig.metadata = agent_metadata(on=on)
+    rig.all_online()
+    return rig
+
+
+@pytest.mark.parametrize(("on", "executor"), [('automatic="1"', "n1"), ('automatic="1" on_target="1"', "n2")])
+def test_a_node_is_unfenced_before_what_needs_it_starts(on: str, executor: str) -> None:
+    rig = rig_with(on)
+    rig.schedule(
+        synapse(fencing(1, "n2", "on", CRM_meta_digests_all="f:fence_test:abc,")),
+        synapse(operation(2, "start", "web", "n2"), 1),
+    )
+    (request,) = requests(rig)
+    assert (request.action, request.target, request.executor) == ("on", "n2", executor)
+    assert rig.requests() == []
+    if executor == "n1":
+        assert rig.agents()[0].parameters["action"] == "on"
+        rig.agent_exits(rc=0)
+    else:
+        assert rig.agents() == []
+        rig.foreign(
+            entries.FenceResult(
+                id=request.id,
+                target="n2",
+                boot_id=request.boot_id,
+                action="on",
+                executor="n2",
+                device="f",
+                confirmed=True,
+            )
+        )
+    assert [each.resource for each in rig.requests()] == ["web"]
+    written = {e.name: e.value for e in rig.logged if isinstance(e, entries.AttributeUpdate)}
+    assert set(written) == {"#node-unfenced", "#digests-all"}
+    assert rig.state.presence("n2") is Presence.ONLINE, "it is no reason to take the node for off"
+
+
+def test_an_unfencing_is_no_fencing_of_the_same_node() -> None:
+    rig = rig_with('automatic="1"')
+    rig.schedule(synapse(fencing(1, "n2", "on")), synapse(fencing(2, "n2", "off")))
+    assert sorted(request.action for request in requests(rig)) == ["off", "on"]
+    assert results(rig) == []
+
+
+def test_a_node_is_let_in_by_every_device_that_must_and_by_no_other() -> None:
+    """A power switch beside a reservation on the disk: `on` of the switch registers nobody."""
+    resources = device("bmc", agent="fence_bmc", pcmk_host_list="n2") + "".join(
+        device(name, agent="fence_disk", pcmk_host_list="n1 n2") for name in ("disk1", "disk2")
+    )
+    levels = (
+        '<fencing-level id="l1" target="n2" index="1" devices="bmc"/>'
+        '<fencing-level id="l2" target="n2" index="2" devices="disk1,disk2"/>'
+    )
+    facts = {
+        "fence_bmc": parse_agent(agent_metadata(), "stonith:fence_bmc"),
+        "fence_disk": parse_agent(agent_metadata(on='automatic="1" on_target="1"'), "stonith:fence_disk"),
+    }
+    for topology in ("", levels):
+        cib = cib_with(resources=resources, topology=topology)
+        assert [[each.id for each in level.devices] for level in levels_for(cib, "n2", facts, action="on")] == [
+            ["disk1", "disk2"]
+        ]
+        assert levels_for(cib, "n2", facts)[0].devices[0].id == "bmc"

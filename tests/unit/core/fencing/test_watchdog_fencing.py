@@ -1,0 +1,259 @@
+"""Fencing without a device: the watchdog, a lapsed right, and a node that ends itself because the others count on it."""
+
+from __future__ import annotations
+
+import pytest
+
+from quorate.core import effects as fx
+from quorate.core.quorum.conditions import Presence
+from quorate.model import entries
+from quorate.model.ids import MILLISECOND
+from quorate.model.messages import protocol
+from tests.build import device
+from tests.unit.core.controller.rig import ControllerRig, cib_with
+
+from .test_fencer import request_for, requests, results, want
+
+WATCHDOG = {"have-watchdog": "true", "stonith-watchdog-timeout": "10s"}
+
+
+def rig_with(options: dict[str, str], node: str = "n1", resources: str = "", topology: str = "") -> ControllerRig:
+    rig = ControllerRig(cib_with(options, resources=resources, topology=topology), node=node)
+    rig.dc = "n1"
+    rig.presence(n1="online", n2="online", n3="online")
+    rig.situation(exclusive=True, watchdogs=("n1", "n2", "n3"))
+    return rig
+
+
+def promise_of_n3(rig: ControllerRig, wait_ms: int = 8_000) -> dict[str, object]:
+    """Return what the situation says of n3 if the wait for its promise begins now."""
+    return {
+        "lapses": (("n3", wait_ms),),
+        "lapsed_at": (("n3", rig.now + wait_ms * MILLISECOND),),
+        "watchdogs": ("n1", "n2", "n3"),
+    }
+
+
+def lost(rig: ControllerRig, **changes: object) -> None:
+    rig.presence(n3="lost")
+    rig.situation(**({"exclusive": True} | promise_of_n3(rig) | changes))
+
+
+def stops(rig: ControllerRig) -> list[str]:
+    return [effect.how for effect in rig.effects if isinstance(effect, fx.StopNode)]
+
+
+def test_a_lost_node_counts_as_fenced_once_its_watchdog_has_surely_fired() -> None:
+    rig = rig_with(WATCHDOG)
+    lost(rig)
+    want(rig)
+    assert requests(rig)[0].devices == ("watchdog", "(lapse)")
+    rig.wait(9_900)
+    assert results(rig) == [] and rig.agents() == []
+    rig.wait(200)
+    assert results(rig)[0].confirmed and results(rig)[0].device == "watchdog"
+    assert rig.state.presence("n3") is Presence.DOWN
+
+
+def test_the_wait_begins_anew_when_the_view_changes() -> None:
+    """The target may have been back meanwhile, with all its rights."""
+    rig = rig_with(WATCHDOG)
+    lost(rig)
+    want(rig)
+    rig.wait(6_000)
+    rig.synced = False
+    rig.situation()
+    rig.synced = True
+    lost(rig)
+    rig.wait(6_000)
+    assert results(rig) == []
+    rig.wait(4_100)
+    assert results(rig)[0].confirmed
+
+
+@pytest.mark.parametrize(
+    ("options", "has_promise"),
+    [
+        ({"stonith-watchdog-timeout": "10s"}, True),  # nobody has a watchdog
+        ({"have-watchdog": "true"}, True),  # it is not to be relied upon
+        ({"have-watchdog": "true", "stonith-watchdog-timeout": "-1"}, True),  # not known here how long
+        (WATCHDOG, False),  # the node has promised nothing
+    ],
+)
+def test_where_the_watchdog_is_not_counted_on(options: dict[str, str], has_promise: bool) -> None:
+    rig = rig_with(options)
+    lost(rig, **({} if has_promise else {"lapses": (), "lapsed_at": ()}))
+    want(rig)
+    rig.wait(25_000)
+    assert not any(result.confirmed and result.device == "watchdog" for result in results(rig))
+    assert rig.state.presence("n3") is (Presence.LAPSED if has_promise else Presence.LOST)
+
+
+def test_a_node_that_promised_only_to_stop_its_services_is_not_said_to_be_off() -> None:
+    rig = rig_with(WATCHDOG)
+    lost(rig, watchdogs=("n1", "n2"))
+    want(rig)
+    rig.wait(25_000)
+    assert [result.device for result in results(rig) if result.confirmed] == ["(lapse)"]
+
+
+def test_a_promise_that_is_longer_than_the_watchdog_timeout_is_waited_for() -> None:
+    rig = rig_with(WATCHDOG)
+    lost(rig, **promise_of_n3(rig, 14_000))
+    want(rig)
+    rig.wait(13_900)
+    assert results(rig) == []
+    rig.wait(200)
+    assert results(rig)[0].confirmed
+
+
+def test_a_member_is_not_counted_off_by_time_while_it_stays_in_the_view() -> None:
+    rig = rig_with(WATCHDOG)
+    want(rig)
+    assert requests(rig)[0].devices == ("watchdog",)
+    rig.wait(60_000)
+    assert not any(result.confirmed for result in results(rig))
+
+
+def test_the_wait_is_worth_nothing_once_the_right_is_not_exclusive() -> None:
+    rig = rig_with(WATCHDOG)
+    lost(rig)
+    want(rig)
+    rig.wait(5_000)
+    rig.situation(exclusive=False)
+    rig.wait(5_100)
+    assert not any(result.confirmed for result in results(rig))
+
+
+def test_a_real_device_comes_first_and_a_level_may_name_the_watchdog() -> None:
+    real = device("f", pcmk_host_list="n3", pcmk_reboot_retries="1")
+    rig = rig_with(WATCHDOG, resources=real)
+    lost(rig)
+    want(rig)
+    rig.agent_exits(rc=1)
+    rig.wait(10_100)
+    assert results(rig)[0].device != "watchdog", "Pacemaker too uses the watchdog only where there is no other device"
+    levels = (
+        '<fencing-level id="l1" target="n3" index="1" devices="f"/>'
+        '<fencing-level id="l2" target="n3" index="2" devices="watchdog"/>'
+    )
+    rig = rig_with(WATCHDOG, resources=real, topology=levels)
+    lost(rig)
+    want(rig)
+    rig.agent_exits(rc=1)
+    rig.wait(10_100)
+    assert results(rig)[0].confirmed and results(rig)[0].device == "watchdog"
+
+
+def test_a_device_may_stand_for_the_watchdogs_of_some_nodes() -> None:
+    some = device("dogs", agent="fence_watchdog", pcmk_host_list="n3")
+    rig = rig_with(WATCHDOG, resources=some)
+    lost(rig)
+    want(rig)
+    assert requests(rig)[0].devices == ("dogs", "(lapse)")
+    rig.wait(10_100)
+    assert results(rig)[0].confirmed and rig.agents() == []
+    assert rig.fencer.devices(rig.state, "n2") == ()
+    rig = rig_with({}, resources=some)
+    lost(rig, lapses=(), lapsed_at=(), watchdogs=())
+    want(rig)
+    rig.wait(20_000)
+    assert not any(result.confirmed for result in results(rig)), "nobody is known to have a watchdog"
+    rig = rig_with(WATCHDOG, node="n3", resources=some)
+    rig.foreign(request_for("n1", devices=("dogs",)))
+    assert stops(rig) == ["reboot"]
+
+
+def test_a_member_that_hears_of_it_ends_itself() -> None:
+    rig = rig_with(WATCHDOG, node="n3")
+    rig.foreign(request_for("n1", devices=("watchdog",), action="off"))
+    assert stops(rig) == ["off"]
+    rig = rig_with(WATCHDOG, node="n3")
+    rig.foreign(request_for("n1", devices=("f",)))
+    assert stops(rig) == []
+
+
+def test_a_member_that_is_to_be_fenced_over_the_disk_does_not_wait_for_the_letter() -> None:
+    rig = rig_with({}, node="n3", resources=device("letters", agent="fence_quorate_disk"))
+    rig.foreign(request_for("n1", devices=("letters",)))
+    assert stops(rig) == ["reboot"]
+
+
+def test_a_member_that_may_not_hear_of_it_is_not_counted_off() -> None:
+    rig = rig_with(WATCHDOG)
+    rig.presence(n3="joining")
+    rig.situation(exclusive=True)
+    want(rig)
+    rig.wait(30_000)
+    assert not any(result.confirmed for result in results(rig))
+
+
+def test_who_is_coming_back_during_the_wait_is_no_failure() -> None:
+    rig = rig_with(WATCHDOG)
+    lost(rig)
+    want(rig)
+    rig.wait(8_000)
+    rig.presence(n3="joining")
+    rig.situation(exclusive=True)
+    rig.presence(n3="online")
+    rig.situation(exclusive=True)
+    rig.wait(2_000)
+    assert [(result.confirmed, result.void) for result in results(rig)] == [(False, True)]
+
+
+def test_a_lapsed_right_is_the_last_way() -> None:
+    rig = rig_with({}, resources=device("f", pcmk_host_list="n3", pcmk_reboot_retries="1"))
+    lost(rig)
+    want(rig)
+    rig.agent_exits(rc=1)
+    assert results(rig) == []
+    rig.wait(8_100)
+    assert results(rig)[0].confirmed
+    assert rig.state.presence("n3") is Presence.LAPSED, "it has stopped; nobody says that it is off"
+
+
+def test_a_node_whose_right_lapsed_is_not_told_to_go_down() -> None:
+    rig = rig_with({}, node="n3")
+    rig.foreign(request_for("n1", devices=("(lapse)",)))
+    result = entries.FenceResult(
+        id="r1", target="n3", boot_id="boot-n3", action="reboot", executor="n1", device="(lapse)", confirmed=True
+    )
+    rig.presence(n3="lost")
+    rig.foreign(result)
+    assert stops(rig) == []
+
+
+def test_a_node_that_is_here_does_not_lapse() -> None:
+    rig = rig_with({})
+    rig.situation(exclusive=True, **promise_of_n3(rig))
+    want(rig)
+    rig.wait(9_000)
+    assert not any(result.confirmed for result in results(rig))
+
+
+def test_nothing_is_asked_for_against_a_postponed_node_but_by_an_operator() -> None:
+    rig = rig_with({}, resources=device("f", pcmk_host_list="n3"))
+    lost(rig, postponed=("n3",))
+    want(rig)
+    rig.wait(120_000)
+    assert requests(rig) == [] and rig.codes().count("fencing-postponed") == 1
+    asked = protocol.FenceAsked(serial=1, request="q1", target="n3", action="off")
+    rig.carry(rig.fencer.asked(asked, "root", rig.now, rig.state, 1_700_000_000))
+    assert [request.id for request in requests(rig)] == ["q1"] and len(rig.agents()) == 1
+
+
+def test_what_was_postponed_is_done_when_that_ends() -> None:
+    rig = rig_with({}, resources=device("f", pcmk_host_list="n3"))
+    lost(rig, postponed=("n3",))
+    want(rig)
+    rig.situation(exclusive=True)
+    assert len(rig.agents()) == 1
+
+
+def test_a_fencing_that_still_waits_is_given_up_when_its_target_is_postponed() -> None:
+    rig = rig_with({}, resources=device("f", pcmk_host_list="n3", pcmk_delay_base="3s"))
+    lost(rig)
+    want(rig)
+    rig.situation(exclusive=True, postponed=("n3",))
+    rig.wait(4_000)
+    assert rig.agents() == [] and results(rig)[0].void

@@ -1,0 +1,51 @@
+"""A lost node whose machine answers: who looks at the log is told once that its engine is awaited."""
+
+from __future__ import annotations
+
+import pytest
+
+from quorate.core import effects as fx
+from quorate.core.replication.state import FenceState
+from quorate.model.messages import protocol
+from quorate.model.words.reports import sentence
+from tests.unit.core.fencing.test_fencer import request_for
+
+from .test_fates import Several
+
+
+def test_a_node_that_boots_while_it_is_being_fenced_is_no_news() -> None:
+    """Its management controller needs longer than the boot. If the fencing fails, somebody has to know what is waited for."""
+    both = Several(2)
+    both.views((1, 2))
+    both.views((1,))
+    state = both.managers["n1"].state
+    fence = state.fences["r1"] = FenceState(request=request_for("n1", "n2", boot_id=state.boot_ids["n2"]))
+    judge = both.managers["n1"].arbitration_inputs
+
+    def told() -> list[str]:
+        return [effect.code for effect in judge._machine_lives("n2", both.now) if hasattr(effect, "code")]
+
+    assert told() == []
+    assert judge.engine_restarts.names == ("n2",)
+    fence.request = request_for("n1", "n2", boot_id="a former boot")
+    assert told() == ["engine-awaited"]
+    assert told() == []
+
+
+@pytest.mark.parametrize(
+    ("enabled", "end"), [("true", "before its node is fenced"), ("false", "without fencing (stonith-enabled=false)")]
+)
+def test_what_follows_is_told_as_it_is_configured(enabled: str, end: str) -> None:
+    both = Several(2)
+    both.views((1, 2))
+    pair = f'<cluster_property_set id="o"><nvpair id="o-s" name="stonith-enabled" value="{enabled}"/></cluster_property_set>'
+    xml = f"<crm_config>{pair}</crm_config>".encode()
+    change = protocol.CibChange(serial=1, request="r1", kind="modify", xml=xml, section="crm_config", allow_create=True)
+    assert both.ask("n1", change).rc == 0
+    both.views((1,))
+    (told,) = [
+        effect
+        for effect in both.managers["n1"].arbitration_inputs._machine_lives("n2", both.now)
+        if isinstance(effect, fx.Report)
+    ]
+    assert sentence(told.code, told.fields).endswith(end)

@@ -1,0 +1,102 @@
+"""The table of docs/access.md: each request is asked by each role, and the answer is what the table says."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from typing import Any, get_args
+
+import pytest
+
+from quorate.core import events as ev
+from quorate.host import ipc
+from quorate.model.messages import protocol
+from quorate.model.messages.rights import ROWS, RequestRights, Share, granted
+from quorate.tools.reference.access import page
+from tests import REPO_ROOT
+from tests.unit.host.sockets.test_ipc import House, inside
+
+from .rig import ManagerRig
+from .test_requests import change
+
+PAGE = REPO_ROOT / "docs" / "access.md"
+LISTS = b"""<acls><acl_role id="reader"><acl_permission id="r" kind="read" xpath="/cib"/><acl_permission id="d" kind="deny" xpath="//acls"/>
+</acl_role><acl_role id="operator"><acl_permission id="w" kind="write" xpath="//nvpair[@name='batch-limit']"/></acl_role>
+<acl_target id="rita"><role id="reader"/></acl_target>
+<acl_target id="olga"><role id="reader"/><role id="operator"/></acl_target></acls>"""
+OPTION = '<crm_config><cluster_property_set id="o"><nvpair id="{0}" name="{0}" value="{1}"/></cluster_property_set></crm_config>'
+USERS = ("root", "maria", "rita", "olga")  # maria: while the lists are off
+GIVEN: dict[str, Any] = {
+    "request": "q",
+    "kind": "modify",
+    "name": "colour",
+    "value": "red",
+    "target": "n1",
+    "action": "reboot",
+    "resource": "web",
+    "node": "n1",
+    "word": "no",
+    "token": "t",
+    "timeout_ms": 1,
+    "agent": "ocf:pacemaker:Dummy",
+    "next": None,
+    "verb": "resume",
+}
+
+
+def example(kind: type[Any]) -> Any:
+    if kind is protocol.CibChange:
+        return change(9, OPTION.format("batch-limit", "3").encode())
+    if kind is protocol.AlertRaised:
+        return kind(serial=9)
+    return kind(serial=9, **{name: GIVEN[name] for name in kind.__struct_fields__ if name in GIVEN})
+
+
+def cluster(user: str) -> ManagerRig:
+    node = ManagerRig()
+    node.form()
+    assert node.ask(protocol.AttributeSet(serial=1, request="a", name="colour", value="red")).rc == 0
+    assert node.ask(change(1, LISTS, section="acls")).rc == 0
+    assert node.ask(change(2, OPTION.format("enable-acl", str(user != "maria").lower()).encode())).rc == 0
+    return node
+
+
+def test_every_request_has_a_row_and_the_page_is_current() -> None:
+    assert [row.request for row in ROWS] == list(dict.fromkeys(row.request for row in ROWS))
+    assert {row.request for row in ROWS} == set(get_args(protocol.Request))
+    assert PAGE.read_text() == page(PAGE.read_text()), "write it anew: make docs"
+
+
+@pytest.mark.parametrize("row", ROWS, ids=lambda row: row.request.__name__)
+def test_the_manager_grants_what_the_table_says(row: RequestRights) -> None:
+    for user, words in zip(USERS, granted(row), strict=False):
+        if row.request is protocol.SettingsChange and words == "yes":
+            continue  # tests/unit/model/settings asks it
+        answer = cluster(user).ask(example(row.request), user=user)
+        refused = getattr(answer, "rc", 0) == 4
+        assert refused == (words == Share.NOTHING.value), (user, words, answer)
+
+
+def test_what_is_shared_by_the_lists_ends_where_they_end() -> None:
+    node = cluster("olga")
+    for user in ("rita", "olga"):
+        assert b"<acls" not in node.ask(protocol.CibQuery(serial=1), user=user).data
+        assert b"<acls" not in node.ask(protocol.StatusQuery(serial=1), user=user).cib
+    assert node.ask(change(3, OPTION.format("stop-all-resources", "true").encode()), user="olga").rc == 4
+
+
+def test_other_users_are_let_in_for_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(ipc, "peer_of", lambda connection: (os.getpid(), 4_711, 4_711))
+    monkeypatch.setattr(ipc, "is_in_group", lambda *_: False)
+    assert {granted(row)[4] for row in ROWS} == {"no"}
+
+    async def test(house: House) -> None:
+        for row in ROWS:
+            client = house.client()
+            if row.request is not protocol.SettingsChange:
+                client.ask(example(row.request))
+            answer = await client.answer()
+            assert isinstance(answer, protocol.Reply) and answer.rc == 4
+        assert not [event for event in house.events if isinstance(event, ev.Asked)]
+
+    inside(test, tmp_path)

@@ -1,0 +1,85 @@
+"""A scheduler that was ended twice in a row: every node says so, with the input and what has changed since it worked."""
+
+from __future__ import annotations
+
+import msgspec
+import pytest
+
+from quorate.core import effects as fx
+from quorate.core import events as ev
+from quorate.core.doctor import live
+from quorate.core.doctor.facts import Running
+from quorate.model.graph import Graph
+from quorate.model.messages import protocol
+from quorate.model.messages.protocol import Waiting
+from quorate.model.words import in_words
+from quorate.tools.explain.command import answer
+from tests.unit.core.doctor.clusters import facts
+
+from .rig import ManagerRig
+from .test_requests import OPTION, change
+
+ERROR = "the run took more than 120 s and was ended"
+INPUT = "/var/lib/quorate/pengine/pe-error-0a1b2c3d.bz2"
+
+
+def run(node: ManagerRig, graph: Graph | None) -> None:
+    """Answer the scheduler's last run; then the next one is due."""
+    keys = [effect.key for effect in node.effects if isinstance(effect, fx.RunScheduler)]
+    error, name = (ERROR, INPUT) if graph is None else ("", "")
+    node.give(ev.Scheduled(key=keys[-1], graph=graph, error=error, input_name=name))
+    node.now += 60_000_000_000
+    node.give(ev.TimerFired(name="controller-retry"))
+
+
+def told(node: ManagerRig) -> list[Waiting]:
+    reply: protocol.StatusReply = node.ask(protocol.StatusQuery(serial=9))
+    found = [each for each in reply.waiting if each.code == "scheduler"]
+    assert all(each.text in reply.banners for each in found)
+    return found
+
+
+@pytest.fixture
+def node() -> ManagerRig:
+    made = ManagerRig()
+    made.form()
+    return made
+
+
+def test_the_second_time_says_what_is_known(node: ManagerRig) -> None:
+    run(node, Graph(synapses=()))
+    epoch = node.manager.state.cib.version.epoch
+    asked = msgspec.structs.replace(change(1, OPTION), client="cibadmin")
+    assert node.ask(asked, user="alice").rc == 0
+    run(node, None)
+    assert not told(node)  # it may have been a bad moment
+    run(node, None)
+    (waiting,) = told(node)
+    assert waiting.stops_all and waiting.command in waiting.text
+    for part in (
+        "THE SCHEDULER FAILS on n1",
+        ERROR,
+        INPUT,
+        "by alice with cibadmin on n1",
+        f"`quorate history diff {epoch}`",
+    ):
+        assert part in waiting.text
+    run(node, Graph(synapses=()))
+    assert not told(node)
+
+
+def test_nothing_is_known_of_a_run_that_succeeded(node: ManagerRig) -> None:
+    run(node, None)
+    run(node, None)
+    assert "quorate history restore NUMBER" in told(node)[0].text
+
+
+def test_explain_and_doctor_name_it(node: ManagerRig) -> None:
+    run(node, None)
+    run(node, None)
+    waiting = tuple(told(node))
+    cib = node.manager.state.cib.root
+    for as_json in (False, True):
+        assert INPUT in answer(cib, 0, "web", None, as_json, waiting)  # without running the scheduler itself
+    (finding,) = live.waiting(facts(running=Running(status=node.ask(protocol.StatusQuery(serial=9)))))
+    assert in_words(finding.what).startswith("THE SCHEDULER FAILS on n1") and INPUT in in_words(finding.remedy)

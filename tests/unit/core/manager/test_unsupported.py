@@ -1,0 +1,90 @@
+"""What the cluster cannot run is refused when it is brought in, in a sentence that says what to do; what is stored stays."""
+
+from __future__ import annotations
+
+import msgspec
+import pytest
+
+from quorate.model import entries
+from tests.unit.core.manager.rig import ManagerRig
+from tests.unit.core.manager.test_requests import change
+
+REMOTE = b'<primitive id="far" class="ocf" provider="pacemaker" type="remote"/>'
+GUEST = (
+    b'<primitive id="vm" class="ocf" provider="heartbeat" type="Dummy"><meta_attributes id="vm-m">'
+    b'<nvpair id="vm-r" name="remote-node" value="inside"/></meta_attributes></primitive>'
+)
+INSIDE = (
+    b'<bundle id="b"><rkt image="x"/><network ip-range-start="10.0.0.9"/>'
+    b'<primitive id="web" class="ocf" provider="heartbeat" type="Dummy"/></bundle>'
+)
+FILLED = INSIDE.replace(b"rkt", b"podman")
+PLAIN = b'<bundle id="b"><podman image="x"/></bundle>'
+
+
+def resources(xml: bytes) -> bytes:
+    return b"<resources>" + xml + b"</resources>"
+
+
+def test_it_is_refused_with_what_to_do() -> None:
+    node = ManagerRig()
+    node.form()
+    answer = node.ask(change(1, resources(INSIDE), section="resources"))
+    assert answer.rc == 78 and "use podman" in answer.message and "--force" in answer.message
+    place = b'<change operation="create" path="/cib/configuration/resources" position="0">'
+    created = b'<diff format="2">' + place + INSIDE + b"</change></diff>"
+    assert "use podman" in node.ask(change(2, created, section="resources")).message
+
+
+@pytest.mark.parametrize("xml", [REMOTE, GUEST, PLAIN, FILLED])
+def test_remote_nodes_guests_and_bundles_are_taken(xml: bytes) -> None:
+    node = ManagerRig()
+    node.form()
+    assert node.ask(change(1, resources(xml), section="resources")).rc == 0
+
+
+def test_what_is_stored_already_can_be_changed_and_loaded_again() -> None:
+    node = ManagerRig()
+    node.form()
+    assert node.ask(change(1, resources(INSIDE), section="resources", forced=True)).rc == 0
+    described = INSIDE.replace(b'id="web"', b'id="web" description="old"')
+    assert node.ask(change(2, resources(described), section="resources")).rc == 0
+
+
+def test_a_remote_node_has_a_name_of_its_own() -> None:
+    node = ManagerRig()
+    node.form()
+    for serial, xml in enumerate((REMOTE.replace(b'"far"', b'"n1"'), GUEST.replace(b'"inside"', b'"n1"')), start=1):
+        answer = node.ask(change(serial, resources(xml), section="resources", forced=True))
+        assert answer.rc == 78 and "n1 is a member" in answer.message
+
+
+def test_a_member_of_a_former_release_must_be_upgraded_before_the_first_remote_node() -> None:
+    node = ManagerRig()
+    node.form()
+    assert node.ask(change(1, resources(REMOTE), section="resources")).rc == 0
+    hellos = node.manager._cluster.replica._hellos  # type: ignore[union-attr]
+    hellos["n2"] = msgspec.structs.replace(hellos["n1"], node="n2", rules=0)
+    answer = node.ask(change(2, resources(GUEST), section="resources", forced=True))
+    assert answer.rc == 78 and "n2 runs an older release" in answer.message and "upgrade it" in answer.message
+    described = REMOTE.replace(b'id="far"', b'id="far" description="there already"')
+    assert node.ask(change(3, resources(described), section="resources")).rc == 0
+
+
+def test_and_before_the_first_resource_inside_a_bundle_however_it_comes() -> None:
+    node = ManagerRig()
+    node.form()
+    hellos = node.manager._cluster.replica._hellos  # type: ignore[union-attr]
+    hellos["n2"] = msgspec.structs.replace(hellos["n1"], node="n2", rules=entries.BUNDLES - 1)
+    assert node.ask(change(1, resources(PLAIN), section="resources")).rc == 0
+    place = b"""<change operation="create" path="/cib/configuration/resources/bundle[@id='b']" position="1">"""
+    patch = (
+        b'<diff format="2">'
+        + place
+        + b'<primitive id="web" class="ocf" provider="heartbeat" type="Dummy"/></change></diff>'
+    )
+    for serial, xml in enumerate((resources(FILLED), patch), start=2):
+        answer = node.ask(change(serial, xml, section="resources", forced=True))
+        assert answer.rc == 78 and answer.message.startswith(
+            "web would run inside a bundle, and n2 runs an older release"
+        )

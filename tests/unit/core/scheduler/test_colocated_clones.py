@@ -1,0 +1,468 @@
+"""Clones, groups, colocations, room and live migration: one small cluster for each rule."""
+
+from __future__ import annotations
+
+import io
+
+from lxml import etree
+
+from quorate.core.scheduler import schedule
+from quorate.core.scheduler.constraints.colocations import sort_with_this, with_this
+from quorate.core.scheduler.placement.colocations import add_colocated_scores
+from quorate.core.scheduler.placement.utilization import ban_insufficient_capacity, colocated_resources
+from quorate.core.scheduler.working_set import Resource, Role, WorkingSet
+from quorate.model.values import INFINITY
+from quorate.tools.invocation import Invocation
+from quorate.tools.pacemaker_commands.crm_simulate import main
+from tests.build import NOW, history, live_cib, meta, primitive
+from tests.unit.core.scheduler.test_schedule import DUMMY, actions
+
+STOPPED = (
+    '<meta_attributes id="stop-{0}"><nvpair id="stop-{0}-v" name="target-role" value="Stopped"/></meta_attributes>'
+)
+
+
+def clone(name: str, inner: str, **values: str) -> str:
+    return f'<clone id="{name}">{meta(name, **values)}{inner}</clone>'
+
+
+def colocated(dependent: str, primary: str, score: str, more: str = "") -> str:
+    return (
+        f'<rsc_colocation id="c-{dependent}-{primary}" rsc="{dependent}" with-rsc="{primary}" score="{score}" {more}/>'
+    )
+
+
+def located(rsc: str, node: int, score: str) -> str:
+    return f'<rsc_location id="l-{rsc}-{node}" rsc="{rsc}" node="n{node}" score="{score}"/>'
+
+
+def ordered(first: str, then: str, more: str = "") -> str:
+    return f'<rsc_order id="o-{first}-{then}" first="{first}" then="{then}" {more}/>'
+
+
+def settled(root: etree._Element) -> WorkingSet:
+    ws = schedule(root, NOW).working_set
+    assert ws is not None
+    return ws
+
+
+def place(ws: WorkingSet, name: str) -> str | None:
+    node = ws.resource_by_id[name].assigned
+    return node.name if node is not None else None
+
+
+def reasons(root: etree._Element) -> dict[str, str | None]:
+    ws = settled(root)
+    return {action.key: action.reason for action in ws.actions if action.reason is not None}
+
+
+def summary(root: etree._Element) -> list[str]:
+    out = io.StringIO()
+    main(
+        Invocation(
+            name="crm_simulate",
+            args=["-p", "-R"],
+            out=out,
+            err=io.StringIO(),
+            cwd="/",
+            read_input=lambda: etree.tostring(root),
+        )
+    )
+    return [line.strip() for line in out.getvalue().split("Transition Summary:")[1].splitlines() if line.strip()]
+
+
+def promotion(root: etree._Element, attributes: dict[int, dict[str, str]]) -> etree._Element:
+    """Promotion scores (and other attributes) as the nodes' transient attributes."""
+    for state in root.iterfind("status/node_state"):
+        number = int(state.get("id") or 0)
+        block = etree.SubElement(
+            etree.SubElement(state, "transient_attributes", {"id": str(number)}),
+            "instance_attributes",
+            {"id": f"t{number}"},
+        )
+        for name, value in attributes.get(number, {}).items():
+            etree.SubElement(block, "nvpair", {"id": f"t{number}-{name}", "name": name, "value": value})
+    return root
+
+
+def test_a_stop_tells_the_start_that_cannot_be() -> None:
+    status = {1: history("a", ("start", 0, 0)) + history("b", ("start", 0, 0))}
+    root = live_cib(primitive("a", STOPPED.format("a")) + primitive("b"), ordered("a", "b"), nodes=1, status=status)
+    told = reasons(root)
+    assert told["b_start_0"] == "required a start"
+    assert told.get("b_stop_0") is None
+
+
+def test_a_required_stop_does_not_ask_for_the_stop_of_what_is_unmanaged() -> None:
+    """A new member before unmanaged ones: their stop stays optional, so the group has nothing to stop."""
+    held = meta("b", is_managed="false")
+    status = {1: history("b", ("start", 0, 0))}
+    root = live_cib(f'<group id="g">{primitive("a")}{primitive("b", held)}</group>', nodes=1, status=status)
+    assert ("g_stop_0", None) not in actions(root)
+    assert reasons(root)["a_start_0"] == "unrunnable b stop"
+
+
+def test_later_members_tell_the_member_before_them() -> None:
+    status = {
+        1: history("a", ("start", 0, 0), ("monitor", 10_000, 1))
+        + history("b", ("start", 0, 0))
+        + history("c", ("start", 0, 0))
+    }
+    monitor = '<operations><op id="o" name="monitor" interval="10s"/></operations>'
+    root = live_cib(
+        f'<group id="g">{primitive("a", monitor)}{primitive("b")}{primitive("c")}</group>', nodes=1, status=status
+    )
+    told = reasons(root)
+    assert told["b_start_0"] == "required a start"
+    assert told["c_start_0"] == "required b start"
+
+
+def test_an_order_with_a_whole_is_an_order_with_its_end_alone() -> None:
+    """An optional order after a group that will not be complete orders nothing."""
+    root = live_cib(
+        f'<group id="g">{primitive("a")}{primitive("b", STOPPED.format("b"))}</group>{primitive("z")}',
+        ordered("g", "z", 'kind="Optional"'),
+        nodes=1,
+    )
+    graph = schedule(root, NOW).graph
+    ids = {action.key: action.id for synapse in graph.synapses for action in synapse.actions}
+    waits = {action.key: synapse.inputs for synapse in graph.synapses for action in synapse.actions}
+    assert ids["g_start_0"] not in waits["z_start_0"]
+
+
+def test_an_unordered_group_does_not_restart_its_members() -> None:
+    status = {1: history("a", ("start", 0, 0)) + history("b", ("monitor", 0, 7))}
+    root = live_cib(
+        f'<group id="g">{meta("g", ordered="false")}{primitive("a")}{primitive("b")}</group>', nodes=1, status=status
+    )
+    assert ("b_start_0", "n1") in actions(root)
+    assert ("a_stop_0", "n1") not in actions(root)
+
+
+def test_a_group_takes_ordered_from_its_clone() -> None:
+    inner = f'<group id="g">{primitive("a")}{primitive("b")}</group>'
+    root = live_cib(clone("k", inner, ordered="false"), nodes=1)
+    graph = schedule(root, NOW).graph
+    ids = {action.key: action.id for synapse in graph.synapses for action in synapse.actions}
+    waits = {action.key: synapse.inputs for synapse in graph.synapses for action in synapse.actions}
+    first = next(key for key in ids if key.startswith("a") and key.endswith("_start_0"))
+    second = next(key for key in ids if key.startswith("b") and key.endswith("_start_0"))
+    assert ids[first] not in waits[second]
+
+
+def test_what_must_be_with_a_blocked_start_stops() -> None:
+    """The primary cannot start anywhere: a running dependent stops and tells why."""
+    status = {1: history("b", ("start", 0, 0))}
+    root = live_cib(
+        primitive("a") + primitive("b") + primitive("gate", STOPPED.format("gate")),
+        colocated("b", "a", "INFINITY") + ordered("gate", "a"),
+        nodes=1,
+        status=status,
+    )
+    assert ("b_stop_0", "n1") in actions(root)
+    assert "colocation with a" in (reasons(root)["b_start_0"] or "")
+
+
+def test_a_cloned_group_that_cannot_start_keeps_the_next_from_starting() -> None:
+    groups = clone("k1", f'<group id="g1">{primitive("a")}</group>') + clone(
+        "k2", f'<group id="g2">{primitive("b")}</group>'
+    )
+    root = live_cib(
+        primitive("gate", STOPPED.format("gate")) + groups, ordered("gate", "k1") + ordered("k1", "k2"), nodes=2
+    )
+    assert not any(key.startswith("b") and key.endswith("_start_0") for key, _ in actions(root))
+
+
+def test_dependents_count_by_name() -> None:
+    root = live_cib(
+        primitive("p") + primitive("zed") + primitive("ann"),
+        '<rsc_colocation id="1" rsc="zed" with-rsc="p" score="5"/>'
+        '<rsc_colocation id="2" rsc="ann" with-rsc="p" score="5"/>',
+    )
+    primary = settled(root).resource_by_id["p"]
+    assert [constraint.dependent.id for constraint in with_this(primary)] == ["ann", "zed"]
+    assert sort_with_this(list(reversed(with_this(primary)))) == with_this(primary)
+
+
+def test_two_collections_are_not_colocated() -> None:
+    templates = f'<template id="t1" {DUMMY}/><template id="t2" {DUMMY}/>'
+    members = "".join(
+        f'<primitive id="{name}" template="{template}"/>' for name, template in (("a", "t1"), ("b", "t2"))
+    )
+    ws = settled(live_cib(templates + members, colocated("t1", "t2", "INFINITY"), nodes=2))
+    assert any(message.code == "colocation-collections" for message in ws.messages)
+    assert not ws.resource_by_id["a"].this_with
+
+
+def test_a_later_member_is_wanted_where_its_group_is() -> None:
+    """The primary of a later member avoids the node that the group must avoid."""
+    status = {1: history("p", ("start", 0, 0)), 2: history("p", ("monitor", 0, 7))}
+    ws = settled(
+        live_cib(
+            primitive("p") + f'<group id="g">{primitive("a")}{primitive("b")}</group>',
+            colocated("b", "p", "INFINITY") + located("g", 1, "-INFINITY"),
+            nodes=2,
+            status=status,
+        )
+    )
+    assert (place(ws, "p"), place(ws, "a"), place(ws, "b")) == ("n2", "n2", "n2")
+
+
+def test_a_group_stands_for_itself_by_its_first_member() -> None:
+    """Its first member speaks for a group that something depends on, its last one when its own wishes are asked."""
+    status = {1: history("a", ("start", 0, 0)) + history("b", ("start", 0, 0))}
+    sticky = meta("g", resource_stickiness="10")
+    ws = settled(
+        live_cib(
+            primitive("z") + f'<group id="g">{sticky}{primitive("a")}{primitive("b")}</group>',
+            colocated("z", "g", "INFINITY"),
+            nodes=2,
+            status=status,
+        )
+    )
+    group, other = ws.resource_by_id["g"], ws.resource_by_id["z"]
+    for rsc in (group, *group.children, other):
+        rsc.this_with_cache = rsc.with_this_cache = None
+        for index in rsc.allowed:
+            rsc.allowed[index] = 10 if rsc in group.children and index == 0 else 0
+    own = add_colocated_scores(ws, group, None, None, None, 1.0, 4)
+    asked = add_colocated_scores(ws, group, other, {0: 0, 1: 0}, other.this_with[0], 1.0, 4)
+    assert own is not None and asked is not None
+    assert (own[0], asked[0]) == (20, 10)
+
+
+def test_blocked_instances_are_no_company() -> None:
+    """What must be with a clone does not go where its only instance is blocked."""
+    failed = history("i", ("start", 0, 0), ("stop", 0, 1))
+    status = {1: failed, 2: history("i", ("start", 0, 0))}
+    ws = settled(
+        live_cib(
+            clone("k", primitive("i")) + primitive("d"),
+            colocated("d", "k", "INFINITY") + located("d", 1, "100"),
+            nodes=2,
+            status=status,
+        )
+    )
+    assert place(ws, "d") == "n2"
+
+
+def test_an_instance_moves_when_no_other_is_left_for_the_better_node() -> None:
+    root = live_cib(
+        clone("k", primitive("i"), clone_max="1", resource_stickiness="0"),
+        located("k", 2, "INFINITY"),
+        nodes=2,
+        status={1: history("i", ("start", 0, 0)), 2: history("i", ("monitor", 0, 7))},
+    )
+    assert {("i_stop_0", "n1"), ("i_start_0", "n2")} <= actions(root)
+
+
+def test_several_instances_on_a_node_are_unique() -> None:
+    ws = settled(live_cib(clone("k", primitive("i"), clone_max="4", clone_node_max="2"), nodes=2))
+    assert ws.resource_by_id["k"].unique
+    assert sorted(str(place(ws, f"i:{number}")) for number in range(4)) == ["n1", "n1", "n2", "n2"]
+
+
+def test_an_inner_name_counts_where_a_history_knows_it() -> None:
+    inner = clone("k", primitive("i"), clone_max="1")
+    cold = settled(live_cib(inner, located("i", 2, "INFINITY"), nodes=2))
+    assert any(message.code == "constraint-resource" for message in cold.messages)
+    known = settled(live_cib(inner, located("i", 2, "INFINITY"), nodes=2, status={1: history("i", ("monitor", 0, 7))}))
+    assert place(known, "i:0") == "n2"
+
+
+def test_left_over_histories_share_one_left_over_instance() -> None:
+    group = f'<group id="g">{primitive("a")}{primitive("b")}</group>'
+    probes = history("a", ("monitor", 0, 7)) + history("b", ("monitor", 0, 7))
+    running = history("a", ("start", 0, 0)) + history("b", ("start", 0, 0))
+    ws = settled(live_cib(clone("k", group, clone_max="1"), nodes=2, status={1: running, 2: probes}))
+    assert len(ws.resource_by_id["k"].children) == 2
+
+
+def promotable(name: str, inner: str) -> str:
+    return clone(name, primitive(inner), promotable="true")
+
+
+def chances(root: etree._Element) -> dict[str, int]:
+    return {rsc.id: rsc.sort_index for rsc in settled(root).all_resources if rsc.number >= 0}
+
+
+def test_a_role_colocation_counts_once() -> None:
+    status = {1: history("i", ("start", 0, 0)), 2: history("i", ("start", 0, 0)) + history("p", ("start", 0, 0))}
+    root = promotion(
+        live_cib(
+            primitive("p") + promotable("k", "i"),
+            colocated("k", "p", "60", 'rsc-role="Promoted"') + located("p", 2, "INFINITY"),
+            nodes=2,
+            status=status,
+        ),
+        {1: {"master-i": "150"}, 2: {"master-i": "100"}},
+    )
+    assert sorted(chances(root).values()) == [150, 160]
+
+
+def test_a_role_colocation_follows_the_node_attribute() -> None:
+    nodes = (1, 2, 3)
+    status = {number: history("p", ("start", 0, 0)) + history("d", ("start", 0, 0)) for number in nodes}
+    root = promotion(
+        live_cib(
+            promotable("kp", "p") + clone("kd", primitive("d"), promotable="true", promoted_max="2"),
+            colocated("kd", "kp", "INFINITY", 'rsc-role="Promoted" with-rsc-role="Promoted" node-attribute="site"'),
+            status=status,
+        ),
+        {
+            1: {"master-p": "10", "master-d": "5", "site": "A"},
+            2: {"master-p": "5", "master-d": "5", "site": "A"},
+            3: {"master-p": "5", "master-d": "9", "site": "B"},
+        },
+    )
+    ws = settled(root)
+    promoted = {
+        rsc.assigned.name
+        for rsc in ws.resource_by_id["kd"].children
+        if rsc.next_role is Role.PROMOTED and rsc.assigned is not None
+    }
+    assert promoted == {"n1", "n2"}
+
+
+def test_nothing_is_promoted_beside_what_is_nowhere() -> None:
+    status = {1: history("i", ("start", 0, 0))}
+    root = promotion(
+        live_cib(
+            primitive("p", STOPPED.format("p")) + promotable("k", "i"),
+            colocated("k", "p", "INFINITY", 'rsc-role="Promoted"'),
+            nodes=1,
+            status=status,
+        ),
+        {1: {"master-i": "100"}},
+    )
+    assert chances(root)["i:0"] == -INFINITY
+
+
+def use(name: str, amount: int) -> str:
+    return f'<utilization id="u-{name}"><nvpair id="u-{name}-m" name="memory" value="{amount}"/></utilization>'
+
+
+def roomy(root: etree._Element, *rooms: int) -> etree._Element:
+    for node, amount in zip(root.iterfind("configuration/nodes/node"), rooms, strict=True):
+        node.append(etree.fromstring(use(str(node.get("uname")), amount)))
+    return root
+
+
+UTILIZATION = {"placement-strategy": "utilization"}
+
+
+def test_room_is_sought_for_all_that_is_colocated() -> None:
+    root = roomy(
+        live_cib(
+            primitive("a", use("a", 2)) + primitive("b", use("b", 4)),
+            colocated("b", "a", "INFINITY"),
+            nodes=2,
+            options=UTILIZATION,
+        ),
+        4,
+        6,
+    )
+    ws = settled(root)
+    assert (place(ws, "a"), place(ws, "b")) == ("n2", "n2")
+
+
+def test_a_group_needs_room_for_every_member() -> None:
+    root = roomy(
+        live_cib(
+            f'<group id="g">{primitive("a", use("a", 2))}{primitive("b", use("b", 4))}</group>',
+            nodes=2,
+            options=UTILIZATION,
+        ),
+        4,
+        6,
+    )
+    ws = settled(root)
+    first = ws.resource_by_id["a"]
+    assert [rsc.id for rsc in colocated_resources(first)][0] == "a"
+    assert (place(ws, "a"), place(ws, "b")) == ("n2", "n2")
+
+
+def test_without_a_node_for_all_the_emptiest_is_preferred() -> None:
+    root = roomy(
+        live_cib(
+            primitive("a", use("a", 3)) + primitive("b", use("b", 9)),
+            colocated("b", "a", "INFINITY"),
+            nodes=2,
+            options=UTILIZATION,
+        ),
+        4,
+        6,
+    )
+    assert place(settled(root), "a") == "n2"
+
+
+def test_room_does_not_count_by_default() -> None:
+    ws = settled(roomy(live_cib(primitive("a", use("a", 5)), nodes=1), 1))
+    rsc: Resource = ws.resource_by_id["a"]
+    assert ban_insufficient_capacity(ws, rsc) is None and place(ws, "a") == "n1"
+
+
+LIVE = meta("vm", allow_migrate="true")
+
+
+def migration(name: str, task: str, source: int, target: int, number: int, rc: int = 0) -> str:
+    row = history(name, (task, 0, rc))
+    element = etree.fromstring(row)
+    op = element[0]
+    op.set("migrate_source", f"n{source}")
+    op.set("migrate_target", f"n{target}")
+    op.set("call-id", str(number))
+    op.set("id", f"{name}_{task}_0")
+    return etree.tostring(op).decode()
+
+
+def with_operations(name: str, *operations: str) -> str:
+    return f'<lrm_resource id="{name}" {DUMMY}>{"".join(operations)}</lrm_resource>'
+
+
+def test_a_target_that_was_cleaned_up_is_probed() -> None:
+    """It left for a node whose history of it is gone: nothing is known to run there until a probe says so."""
+    status = {
+        1: with_operations("vm", migration("vm", "migrate_to", 1, 2, 5)),
+        2: "",
+        3: history("vm", ("start", 0, 0)),
+    }
+    ws = settled(live_cib(primitive("vm", LIVE), status=status))
+    assert "n2" not in [node.name for node in ws.resource_by_id["vm"].running_on]
+    assert any(
+        action.key == "vm_monitor_0" and action.node is not None and action.node.name == "n2" for action in ws.actions
+    )
+
+
+def test_a_lone_order_with_a_migration_is_kept_when_the_first_only_stops() -> None:
+    status = {1: history("a", ("start", 0, 0)), 2: history("b", ("start", 0, 0)) + history("a", ("monitor", 0, 7))}
+    both = primitive("a", meta("a", allow_migrate="true")) + primitive(
+        "b", meta("b", allow_migrate="true", target_role="Stopped")
+    )
+    root = live_cib(both, ordered("a", "b") + located("a", 2, "INFINITY"), nodes=2, status=status)
+    graph = schedule(root, NOW).graph
+    ids = {action.key: action.id for synapse in graph.synapses for action in synapse.actions}
+    waits = {action.key: synapse.inputs for synapse in graph.synapses for action in synapse.actions}
+    assert ids["b_stop_0"] in waits["a_migrate_to_0"]
+
+
+def test_an_instance_that_restarts_ends_the_migration_of_what_needs_it() -> None:
+    status = {
+        1: history("i", ("start", 0, 0)) + history("vm", ("start", 0, 0)),
+        2: history("i", ("monitor", 0, 7)) + history("vm", ("monitor", 0, 7)),
+    }
+    root = live_cib(
+        clone("k", primitive("i"), clone_max="1") + primitive("vm", LIVE),
+        ordered("k", "vm") + colocated("vm", "k", "INFINITY") + located("k", 2, "INFINITY"),
+        nodes=2,
+        status=status,
+    )
+    done = {key for key, _ in actions(root)}
+    assert "vm_migrate_to_0" not in done and {"vm_stop_0", "vm_start_0"} <= done
+
+
+def test_a_promotion_that_cannot_be_is_shown() -> None:
+    root = live_cib(promotable("k", "i"), nodes=1, options={"no-quorum-policy": "stop"})
+    root.set("have-quorum", "0")
+    root = promotion(root, {1: {"master-i": "10"}})
+    assert any("Promote" in line and "i:0" in line and "blocked" in line for line in summary(root))

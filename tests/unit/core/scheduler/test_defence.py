@@ -1,0 +1,118 @@
+"""Two nodes without any defence: what would run twice is not started, unless a lock keeps it to one node."""
+
+from __future__ import annotations
+
+import pytest
+
+from quorate.core.scheduler import refused_resources, schedule
+from quorate.core.scheduler.constraints.defence import OPTION
+from quorate.tools.explain import causes, trials
+from quorate.tools.explain.text import sentence
+from quorate.tools.shell.agents import AgentBook
+from quorate.tools.shell.checks import check
+from tests.build import NOW, history, live_cib, primitive
+from tests.unit.core.doctor.clusters import WEB
+from tests.unit.core.doctor.clusters import pair_cib as document
+from tests.unit.core.scheduler.test_schedule import actions
+
+REFUSED = {OPTION: "refused"}
+LOCK = '<primitive id="lock" class="ocf" provider="quorate" type="lock"/>'
+
+
+def started(resources: str, constraints: str = "", **more: object) -> set[str]:
+    root = live_cib(resources, constraints, nodes=2, **{"options": REFUSED, **more})  # type: ignore[arg-type]
+    found = [
+        key.removesuffix("_start_0") for key, node in actions(root) if key.endswith("_start_0") and node is not None
+    ]
+    return {name.partition(":")[0] for name in found}
+
+
+def test_nothing_exclusive_is_started_until_it_is_accepted() -> None:
+    everything = primitive("a") + f'<clone id="c">{primitive("everywhere")}</clone>'
+    assert started(everything) == {"everywhere"}
+    assert started(everything, options={OPTION: "accepted"}) == {"a", "everywhere"}
+    assert started(everything, options={}) == {"a", "everywhere"}
+
+
+def test_with_fencing_it_means_nothing() -> None:
+    device = '<primitive id="power" class="stonith" type="fence_dummy"/>'
+    assert started(primitive("a") + device, options={**REFUSED, "fencing-enabled": "true"}) == {"a", "power"}
+
+
+def test_what_runs_already_may_go_on_and_move() -> None:
+    here, not_there = history("a", ("start", 0, 0)), history("a", ("monitor", 0, 7))
+    away = '<rsc_location id="l" rsc="a" node="n1" score="-INFINITY"/>'
+    assert started(primitive("a"), away, status={1: here, 2: not_there}) == {"a"}
+
+
+def test_a_promotion_is_exclusive() -> None:
+    meta = '<meta_attributes id="m"><nvpair id="p" name="promotable" value="true"/></meta_attributes>'
+    promoting = '<rsc_location id="best" rsc="c" role="Promoted" node="n1" score="10"/>'
+    text = f'<clone id="c">{meta}{primitive("s")}</clone>'
+    status = {n: history("s", ("start", 0, 0)) for n in (1, 2)}
+    promoted = {
+        value: {
+            key
+            for key, _ in actions(live_cib(text, promoting, nodes=2, options={OPTION: value}, status=status))
+            if "_promote_" in key
+        }
+        for value in ("refused", "accepted")
+    }
+    assert "s_promote_0" not in promoted["refused"] and "s_promote_0" in promoted["accepted"]
+
+
+ORDER = '<rsc_order id="o-{1}" first="{0}" then="{1}"/>'
+TOGETHER = '<rsc_colocation id="c-{1}" rsc="{1}" with-rsc="{0}" score="INFINITY"/>'
+
+
+@pytest.mark.parametrize(
+    ("resources", "constraints", "expected"),
+    [
+        (LOCK + primitive("a"), "", {"lock"}),
+        (LOCK + primitive("a"), ORDER + TOGETHER, {"lock", "a"}),
+        (LOCK + primitive("a"), ORDER, {"lock"}),
+        (LOCK + primitive("a"), TOGETHER, {"lock"}),
+        (LOCK + primitive("a"), ORDER.replace("/>", ' kind="Optional"/>') + TOGETHER, {"lock"}),
+        (LOCK + primitive("a"), ORDER + TOGETHER.replace("INFINITY", "500"), {"lock"}),
+        (f'<group id="g">{LOCK}{primitive("a")}{primitive("b")}</group>', "", {"lock", "a", "b"}),
+    ],
+)
+def test_a_lock_defends_what_depends_on_it_for_certain(resources: str, constraints: str, expected: set[str]) -> None:
+    assert started(resources, constraints.replace("{0}", "lock").replace("{1}", "a")) == expected
+
+
+def test_what_depends_on_what_is_defended_is_defended_too() -> None:
+    first = f'<group id="g">{LOCK}{primitive("a")}</group>'
+    chain = "".join((ORDER + TOGETHER).replace("{0}", one).replace("{1}", two) for one, two in (("g", "h"), ("h", "z")))
+    text = f'{first}<group id="h">{primitive("b")}{primitive("c")}</group>{primitive("z")}{primitive("other")}'
+    assert started(text, chain) == {"lock", "a", "b", "c", "z"}
+
+
+def test_the_refused_are_named_by_the_configuration_alone() -> None:
+    text = f'<group id="g">{LOCK}{primitive("a")}</group><group id="h">{primitive("b")}{primitive("c")}</group>{primitive("d")}'
+    assert refused_resources(live_cib(text, nodes=2, options=REFUSED), NOW) == ("h", "d")
+    assert refused_resources(live_cib(text, nodes=2), NOW) == ()
+
+
+def test_what_stands_before_the_lock_in_a_group_is_not_defended() -> None:
+    assert started(f'<group id="g">{primitive("a")}{LOCK}{primitive("b")}</group>') == set()
+
+
+def test_the_refusal_is_explained_and_its_end_was_tried() -> None:
+    done = schedule(live_cib(primitive("a"), nodes=2, options=REFUSED), NOW, explained=True)
+    assert done.working_set is not None
+    rsc = done.working_set.resource_by_id["a"]
+    view = causes.explain(done, rsc)
+    assert [because.kind for because in view.not_running] == ["undefended"]
+    assert "without fencing and without an arbiter" in sentence(view.not_running[0])
+    moves = trials.moves(done, rsc, [view], NOW, None)
+    assert f"{OPTION}=accepted" in [trial.subject for trial in moves]
+
+
+def test_a_commit_says_what_will_not_be_started() -> None:
+    found = {}
+    for value in ("refused", "accepted"):
+        cluster = document(WEB, stonith_enabled="false", two_nodes_without_defence=value)
+        found[value] = [finding.text for finding in check(cluster, (), AgentBook({}), NOW)]
+    assert any("would both run web when" in text for text in found["refused"]), found
+    assert not any("would both run" in text for text in found["accepted"])

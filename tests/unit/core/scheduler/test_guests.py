@@ -1,0 +1,237 @@
+"""Guest and remote nodes, bundles, tickets, unfencing and simulated events: one small cluster for each rule."""
+
+from __future__ import annotations
+
+import pytest
+from lxml import etree
+
+from quorate.core.scheduler import schedule, unpack
+from quorate.core.scheduler.working_set import Role
+from quorate.model.graph import Action
+from tests.build import NOW, history, live_cib, primitive
+from tests.unit.core.scheduler.test_schedule import DUMMY, actions
+
+REMOTE = 'class="ocf" provider="pacemaker" type="remote"'
+FENCER = '<primitive id="f" class="stonith" type="null"/>'
+FENCING = {"fencing-enabled": "true"}
+
+
+def scheduled(root: etree._Element) -> dict[tuple[str, str | None], Action]:
+    found = schedule(root, NOW).graph
+    return {(action.key, action.node): action for synapse in found.synapses for action in synapse.actions}
+
+
+def waits_for(root: etree._Element, key: str) -> set[str]:
+    """Keys of every action that comes before, directly or not."""
+    graph = schedule(root, NOW).graph
+    keys = {action.id: action.key for synapse in graph.synapses for action in synapse.actions}
+    inputs = {action.id: synapse.inputs for synapse in graph.synapses for action in synapse.actions}
+    work = [number for number, name in keys.items() if name == key]
+    seen: set[int] = set()
+    while work:
+        for before in inputs.get(work.pop(), ()):
+            if before not in seen:
+                seen.add(before)
+                work.append(before)
+    return {keys[number] for number in seen if number in keys}
+
+
+def remote_state(name: str, inner: str = "") -> str:
+    return (
+        f'<node_state id="{name}" uname="{name}" remote_node="true"><lrm id="{name}"><lrm_resources>{inner}'
+        "</lrm_resources></lrm></node_state>"
+    )
+
+
+def with_remote(inner: str = "", *, running: bool = True, attributes: str = "") -> etree._Element:
+    """A remote node `r`, connected through n1, with a history; its state stands before those of the cluster nodes."""
+    connection = f'<primitive id="r" {REMOTE}>{attributes}</primitive>'
+    entries = history("r", ("start", 0, 0)).replace(DUMMY, REMOTE) if running else ""
+    root = live_cib(connection + primitive("a") + FENCER, options=FENCING, nodes=2, status={2: entries})
+    status = root.find("status")
+    assert status is not None
+    status.insert(0, etree.fromstring(remote_state("r", inner)))
+    return root
+
+
+def test_history_of_a_remote_node_waits_for_its_connection() -> None:
+    root = with_remote(history("a", ("start", 0, 0)))
+    ws = unpack(root, NOW)
+    node = ws.node_by_name["r"]
+    assert node.online
+    assert not node.unclean
+    assert [place.name for place in ws.resource_by_id["a"].running_on] == ["r"]
+
+
+def test_remote_node_never_seen_is_unclean_until_it_is_connected() -> None:
+    root = live_cib(f'<primitive id="r" {REMOTE}/>' + FENCER, options=FENCING, nodes=1)
+    assert unpack(root, NOW).node_by_name["r"].unclean
+    assert not any(key.startswith("stonith-") for key, _ in actions(root))
+
+
+def test_removed_remote_node_is_emptied_and_its_connection_closed() -> None:
+    root = with_remote(history("a", ("start", 0, 0)))
+    connection = root.find(".//primitive[@id='r']")
+    connection.getparent().remove(connection)
+    done = actions(root)
+    assert {("a_stop_0", "r"), ("r_stop_0", "n2"), ("r_delete_0", "n2")} <= done
+    assert "a_stop_0" in waits_for(root, "r_stop_0")
+
+
+def test_reconnect_interval_is_the_failure_timeout() -> None:
+    pairs = '<instance_attributes id="i"><nvpair id="p" name="reconnect_interval" value="60"/></instance_attributes>'
+    ws = unpack(with_remote(attributes=pairs), NOW)
+    assert ws.resource_by_id["r"].failure_timeout_ms == 60_000
+
+
+def test_unmanaged_connection_is_a_node_in_maintenance() -> None:
+    pairs = '<meta_attributes id="i"><nvpair id="p" name="is-managed" value="false"/></meta_attributes>'
+    assert unpack(with_remote(attributes=pairs), NOW).node_by_name["r"].maintenance
+
+
+def test_guest_whose_host_is_in_a_group_is_no_member_of_it() -> None:
+    host = primitive("vm", '<meta_attributes id="m"><nvpair id="p" name="remote-node" value="g"/></meta_attributes>')
+    ws = unpack(live_cib(f'<group id="grp">{primitive("x")}{host}</group>', nodes=2), NOW)
+    assert [rsc.id for rsc in ws.resource_by_id["grp"].children] == ["x", "vm"]
+    assert ws.resource_by_id["g"].container is ws.resource_by_id["vm"]
+
+
+def test_order_between_a_guests_resource_and_its_host_is_dropped() -> None:
+    host = primitive("vm", '<meta_attributes id="m"><nvpair id="p" name="remote-node" value="g"/></meta_attributes>')
+    order = '<rsc_order id="o" first="a" then="vm"/><rsc_location id="l" rsc="a" node="g" score="INFINITY"/>'
+    started = history("vm", ("start", 0, 0)) + history("g", ("start", 0, 0)).replace(DUMMY, REMOTE)
+    root = live_cib(host + primitive("a"), order, nodes=1, status={1: started})
+    root.find("status").append(etree.fromstring(remote_state("g", history("a", ("start", 0, 0)))))
+    ws = schedule(root, NOW).working_set
+    assert ws is not None
+    assert any(message.code == "guest-ordering" for message in ws.messages) or not any(
+        action.task == "stop" and not action.optional for action in ws.actions
+    )
+
+
+BUNDLE = (
+    '<bundle id="b"><podman image="i" replicas="2" promoted-max="1"/><network ip-range-start="10.0.0.5"/>'
+    f'<primitive id="x" {DUMMY.replace("Dummy", "Stateful")}/></bundle>'
+)
+
+
+def test_own_nodes_of_a_bundle_are_not_for_the_bundle() -> None:
+    ws = unpack(live_cib(BUNDLE, nodes=2), NOW)
+    names = {ws.nodes[index].name for index in ws.resource_by_id["b"].allowed}
+    assert names == {"n1", "n2"}
+
+
+def test_probe_of_a_container_comes_before_what_runs_inside() -> None:
+    assert {"b-podman-0_monitor_0", "b-podman-1_monitor_0"} <= waits_for(live_cib(BUNDLE, nodes=2), "x:0_start_0")
+
+
+def test_exclusive_discovery_of_a_bundle_reaches_its_containers() -> None:
+    where = '<rsc_location id="l" rsc="b" node="n1" score="0" resource-discovery="exclusive"/>'
+    ws = schedule(live_cib(BUNDLE, where, nodes=2), NOW).working_set
+    assert ws is not None
+    assert {
+        place.assigned.name
+        for place in ws.resource_by_id["b"].children
+        if place.agent_type == "podman" and place.assigned
+    } == {"n1"}
+
+
+def test_nodes_of_an_unmanaged_bundle_are_told_of_maintenance() -> None:
+    """The bundle's nodes count as in maintenance as soon as their history says anything."""
+    bundle = BUNDLE.replace(
+        "<podman", '<meta_attributes id="m"><nvpair id="u" name="is-managed" value="false"/></meta_attributes><podman'
+    )
+    podman = 'class="ocf" provider="heartbeat" type="podman"'
+    entries = history("b-podman-0", ("start", 0, 0)).replace(DUMMY, podman) + history("b-0", ("start", 0, 0)).replace(
+        DUMMY, REMOTE
+    )
+    for told, expected in (("0", True), ("1", False)):
+        root = live_cib(bundle, nodes=2, status={1: entries})
+        status = root.find("status")
+        assert status is not None
+        state = etree.fromstring(remote_state("b-0"))
+        state.set("node_in_maintenance", told)
+        status.append(state)
+        assert (("maintenance_nodes", None) in scheduled(root)) is expected
+
+
+def test_location_of_the_unpromoted_role_holds_for_every_role() -> None:
+    where = '<rsc_location id="l" rsc="a" role="Unpromoted" node="n2" score="10"/>'
+    ws = schedule(live_cib(primitive("a"), where), NOW).working_set
+    assert ws is not None
+    assert ws.resource_by_id["a"].assigned is ws.node_by_name["n2"]
+
+
+def promotable(loss: str, ticket: str) -> etree._Element:
+    clone = (
+        '<clone id="c"><meta_attributes id="m"><nvpair id="p" name="promotable" value="true"/></meta_attributes>'
+        f'<primitive id="s" {DUMMY.replace("Dummy", "Stateful")}/></clone>' + FENCER
+    )
+    constraint = f'<rsc_ticket id="t" rsc="c" rsc-role="Promoted" ticket="T" loss-policy="{loss}"/>'
+    ran = {1: history("s", ("start", 0, 0), ("promote", 0, 0)), 2: history("s", ("start", 0, 0))}
+    ran = {node: entries.replace("Dummy", "Stateful") for node, entries in ran.items()}
+    root = live_cib(clone, constraint, options=FENCING, nodes=2, status=ran)
+    root.find("status").insert(0, etree.fromstring(f'<tickets><ticket_state id="T" {ticket}/></tickets>'))
+    return root
+
+
+def test_lost_ticket_fences_only_where_the_role_needs_it() -> None:
+    fenced = {node for key, node in actions(promotable("fence", 'granted="false"')) if key.startswith("stonith-")}
+    assert fenced == {"n1"}
+
+
+def test_frozen_ticket_leaves_the_unpromoted_instance_managed() -> None:
+    ws = schedule(promotable("freeze", 'granted="false"'), NOW).working_set
+    assert ws is not None
+    managed = {rsc.role: rsc.managed for rsc in ws.resource_by_id["c"].children}
+    assert managed == {Role.PROMOTED: False, Role.UNPROMOTED: True}
+
+
+@pytest.mark.parametrize(("loss", "stopped"), [("stop", 2), ("demote", 0)])
+def test_a_ticket_in_standby_stops_what_its_loss_policy_says(loss: str, stopped: int) -> None:
+    done = actions(promotable(loss, 'granted="true" standby="true"'))
+    assert len([key for key, node in done if key.endswith("_stop_0") and node is not None]) == stopped
+
+
+def test_what_stops_is_banned_from_every_node() -> None:
+    inner = '<meta_attributes id="m"><nvpair id="p" name="target-role" value="Stopped"/></meta_attributes>'
+    ws = schedule(live_cib(primitive("a", inner), options={"symmetric-cluster": "false"}), NOW).working_set
+    assert ws is not None
+    assert set(ws.resource_by_id["a"].allowed.values()) == {-1_000_000}
+    assert len(ws.resource_by_id["a"].allowed) == 3
+
+
+def test_changed_fencing_device_unfences_anew() -> None:
+    device = (
+        '<primitive id="d" class="stonith" type="new"><meta_attributes id="m"><nvpair id="p" name="provides" '
+        'value="unfencing"/></meta_attributes></primitive>'
+    )
+    ran = history("d", ("start", 0, 0)).replace(DUMMY, 'class="stonith" type="old"')
+    root = live_cib(device, options=FENCING, nodes=1, status={1: ran})
+    node = root.find("configuration/nodes/node")
+    block = etree.SubElement(node, "instance_attributes", id="u")
+    etree.SubElement(block, "nvpair", id="v", name="#node-unfenced", value="1")
+    found = scheduled(root)[("stonith-n1-on", "n1")]
+    assert found.attributes["CRM_meta_stonith_action"] == "on"
+    assert found.attributes["CRM_meta_digests_all"].startswith("d:new:")
+
+
+@pytest.mark.parametrize(
+    "came_by", ["start", "monitor", "migrate_from"]
+)  # a manager that is started again finds the connection
+def test_what_moves_to_a_remote_node_is_active_there_whichever_history_is_read_first(came_by: str) -> None:
+    """n1's history comes before that of the connection, which is on n2. Taken for active on n1 alone, it would run twice."""
+    probe = history("a", ("monitor", 0, 7)).replace("<lrm_resource ", '<lrm_resource arriving-from="n1" ')
+    entries = history("r", (came_by, 0, 0)).replace(DUMMY, REMOTE)
+    moves = '<meta_attributes id="a-m"><nvpair id="a-t" name="allow-migrate" value="true"/></meta_attributes>'
+    configured = f'<primitive id="r" {REMOTE}/>' + primitive("a", moves) + FENCER
+    root = live_cib(configured, options=FENCING, nodes=2, status={1: history("a", ("migrate_to", 0, 0)), 2: entries})
+    status = root.find("status")
+    assert status is not None
+    status.append(etree.fromstring(remote_state("r", probe)))
+    departure = root.find(".//lrm_rsc_op[@operation='migrate_to']")
+    assert departure is not None
+    departure.set("migrate_source", "n1")
+    departure.set("migrate_target", "r")
+    found = unpack(root, NOW).resource_by_id["a"]
+    assert "r" in {node.name for node in found.running_on} and not found.failed

@@ -1,0 +1,130 @@
+"""A node is lost and its fencing takes long: what restarts where it was does not wait for it, unless that node may have it."""
+
+from __future__ import annotations
+
+import pytest
+from lxml import etree
+
+from tests.build import history, live_cib, primitive
+from tests.unit.core.scheduler.test_schedule import DUMMY
+from tests.unit.core.scheduler.test_under_way import Plan, begun
+
+POWER = '<primitive id="power" class="stonith" type="fence_x"/>'
+LOST = {3: 'in_ccm="false" crmd="offline" join="down" expected="member"'}
+OPTIONS = {"fencing-enabled": "true", "dc-version": "quorate-0.1.0"}
+MONITOR = '<operations><op id="{0}-m" name="monitor" interval="10s"/></operations>'
+NEVER = ("monitor", 0, 7)
+DIED = (("start", 0, 0), ("monitor", 10_000, 7))
+STAYS = '<meta_attributes id="{0}-s"><nvpair id="{0}-s1" name="resource-stickiness" value="100"/></meta_attributes>'
+POWERED = {
+    node: history("power", entry).replace(DUMMY, 'class="stonith" type="fence_x"')
+    for node, entry in ((1, NEVER), (2, ("start", 0, 0)), (3, NEVER))
+}
+
+
+def watched(name: str) -> str:
+    return primitive(name, STAYS.format(name) + MONITOR.format(name))
+
+
+def cluster(resources: str, status: dict[int, str], constraints: str = "", **options: str) -> etree._Element:
+    """n3 is lost."""
+    chosen = OPTIONS | {name.replace("_", "-"): value for name, value in options.items()}
+    known = {node: POWERED[node] + status.get(node, "") for node in POWERED}
+    return live_cib(POWER + resources, constraints, options=chosen, status=known, states=LOST)
+
+
+def waits(plan: Plan, key: str, node: str = "n1") -> bool:
+    """Whether this comes after the fencing of n3."""
+    fencing = next(one for one in plan.actions if one.operation == "stonith")
+    assert fencing.node == "n3"
+    return plan.waits(plan.get(key, node), fencing)
+
+
+def of_a(
+    first: tuple[tuple[str, int, int], ...] = DIED, lost: tuple[tuple[str, int, int], ...] = (NEVER,)
+) -> dict[int, str]:
+    return {1: history("a", *first), 2: history("a", NEVER), 3: history("a", *lost) if lost else ""}
+
+
+@pytest.mark.parametrize("lost", [(NEVER,), (("start", 0, 0), ("stop", 0, 0))])
+def test_a_service_that_died_is_back_before_the_fencing_ends(lost: tuple[tuple[str, int, int], ...]) -> None:
+    plan = Plan(cluster(watched("a"), of_a(lost=lost)))
+    assert not waits(plan, "a_start_0") and plan.waits(plan.get("a_start_0"), plan.get("a_stop_0"))
+
+
+def test_pacemakers_own_files_are_planned_as_it_does() -> None:
+    assert waits(Plan(cluster(watched("a"), of_a(), dc_version="2.1.5")), "a_start_0")
+
+
+@pytest.mark.parametrize("lost", [(), (("start", 0, 0), ("stop", 0, 1)), (("monitor", 0, 1),)])
+def test_it_waits_where_the_lost_node_may_have_it(lost: tuple[tuple[str, int, int], ...]) -> None:
+    """Nothing is known; a stop failed; a probe could not tell."""
+    plan = Plan(cluster(watched("a"), of_a(lost=lost)))
+    start = next(one for one in plan.actions if one.key == "a_start_0")
+    assert waits(plan, "a_start_0", start.node or "")
+
+
+def test_it_waits_where_the_lost_nodes_agent_only_failed_while_it_served_here() -> None:
+    """That machine may have started an instance by itself."""
+    document = cluster(watched("a"), of_a(lost=(("monitor", 0, 1),)))
+    for record in document.iterfind("status/node_state[@uname='n3']//lrm_resource[@id='a']/lrm_rsc_op"):
+        record.set("never-seen", "served-elsewhere")
+    assert waits(Plan(document), "a_start_0")
+
+
+@pytest.mark.parametrize("task", ["start", "monitor", "stop"])
+def test_it_waits_where_something_is_under_way_on_the_lost_node(task: str) -> None:
+    plan = Plan(begun(cluster(watched("a"), of_a()), ("a", task, "n3")))
+    start = next(one for one in plan.actions if one.key == "a_start_0")
+    assert waits(plan, "a_start_0", start.node or "")
+
+
+def test_a_start_elsewhere_waits() -> None:
+    """Also when it was active on a healthy node; and so does what was stopped before."""
+    away = '<rsc_location id="l" rsc="a" node="n1" score="-INFINITY"/>'
+    assert waits(Plan(cluster(watched("a"), of_a(), away)), "a_start_0", "n2")
+    here = '<rsc_location id="l" rsc="a" node="n1" score="50"/>'
+    assert waits(Plan(cluster(watched("a"), of_a((("start", 0, 0), ("stop", 0, 0))), here)), "a_start_0")
+
+
+def test_what_was_on_the_lost_node_waits() -> None:
+    status = {1: history("a", NEVER), 2: history("a", NEVER), 3: history("a", ("start", 0, 0))}
+    plan = Plan(cluster(watched("a"), status))
+    assert waits(plan, "a_start_0", plan.get("a_start_0").node or "")
+
+
+def test_what_it_depends_on_is_awaited() -> None:
+    """`base` was on the lost node: its next start waits for the fencing, and `a` for that."""
+    base = {1: history("base", NEVER), 2: history("base", NEVER), 3: history("base", ("start", 0, 0))}
+    status = {node: text + base[node] for node, text in of_a().items()}
+    plan = Plan(cluster(watched("base") + watched("a"), status, '<rsc_order id="o" first="base" then="a"/>'))
+    assert waits(plan, "a_start_0")
+
+
+def test_a_group_is_back_as_a_whole() -> None:
+    status = {1: history("a", *DIED) + history("b", ("start", 0, 0)), 2: history("a", NEVER) + history("b", NEVER)}
+    status[3] = status[2]
+    plan = Plan(cluster(f'<group id="g">{watched("a")}{watched("b")}</group>', status))
+    assert not waits(plan, "a_start_0") and not waits(plan, "b_start_0")
+
+
+def promotable(lost: str) -> Plan:
+    """Promoted on n1, where it died; the other instance is on n2."""
+    meta = "".join(
+        f'<nvpair id="m-{name}" name="{name}" value="{value}"/>'
+        for name, value in (("promotable", "true"), ("clone-max", "2"))
+    )
+    inner = '<operations><op id="s-m" name="monitor" interval="10s" role="Promoted"/></operations>'
+    clone = f'<clone id="ms"><meta_attributes id="m">{meta}</meta_attributes>{primitive("s", inner)}</clone>'
+    best = (
+        '<rsc_location id="best" rsc="ms" role="Promoted" node="n1" score="10"/>'
+        '<rsc_location id="no" rsc="ms" node="n3" score="-INFINITY"/>'
+    )
+    promoted = history("s", ("start", 0, 0), ("promote", 0, 0), ("monitor", 10_000, 7))
+    return Plan(cluster(clone, {1: promoted, 2: history("s", ("start", 0, 0)), 3: lost}, best))
+
+
+def test_a_promotion_that_was_there_before() -> None:
+    plan = promotable(history("s", NEVER))
+    assert not waits(plan, "s_promote_0") and not waits(plan, "s_start_0")
+    assert waits(promotable(""), "s_promote_0")

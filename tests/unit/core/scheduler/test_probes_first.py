@@ -1,0 +1,183 @@
+"""Nothing is stopped for a promotion that a probe may find done."""
+
+from __future__ import annotations
+
+import pytest
+from lxml import etree
+
+from quorate.core.scheduler import schedule
+from quorate.core.scheduler.actions import probe_orders
+from quorate.core.scheduler.working_set import Action, Node, Resource
+from tests.build import NOW, history, live_cib, primitive
+from tests.unit.core.scheduler.test_colocated_clones import clone, colocated, ordered, promotion
+from tests.unit.core.scheduler.test_schedule import DUMMY
+from tests.unit.core.scheduler.test_under_way import Plan, begun
+
+
+def waits_for(version: str, notify: str, known: str, here: str = "", **partition: str) -> set[str | None]:
+    """Of the application's stop on n1: where the database is looked for first. Its history is forgotten, or n1's part of it."""
+    databases = clone("ms", primitive("db"), promotable="true", notify=notify)
+    order = ordered("ms", "app", 'first-action="promote" then-action="start"')
+    status = {1: history("app", ("start", 0, 0)) + here, 2: history("app", ("monitor", 0, 7)) + known}
+    root = live_cib(
+        databases + primitive("app"),
+        order + colocated("app", "ms", "INFINITY", 'with-rsc-role="Promoted"'),
+        options={"dc-version": version, "no-quorum-policy": "freeze"},
+        nodes=2,
+        status=status,
+    )
+    root.attrib.update({name.replace("_", "-"): value for name, value in partition.items()})
+    graph = schedule(promotion(root, {1: {"master-db": "10"}, 2: {"master-db": "5"}}), NOW).graph
+    by_id = {action.id: action for synapse in graph.synapses for action in synapse.actions}
+    stop = next(synapse for synapse in graph.synapses for action in synapse.actions if action.key == "app_stop_0")
+    return {by_id[id].node for id in stop.inputs if by_id[id].operation == "monitor"}
+
+
+@pytest.mark.parametrize("notify", ["true", "false"])
+def test_a_forgotten_promotion_is_looked_for_before_what_stands_on_it_is_stopped(notify: str) -> None:
+    assert waits_for("quorate-0.1.0", notify, "") == {"n1", "n2"}
+    assert waits_for("quorate-0.1.0", notify, history("db", ("start", 0, 0))) == {"n1"}
+
+
+def test_so_it_is_where_nothing_may_be_promoted() -> None:
+    """A frozen partition: after a refresh the database is only known to have run."""
+    refreshed = history("db").replace(">", ' sought="true">', 1)
+    assert waits_for("quorate-0.1.0", "true", "", refreshed, have_quorum="0") == {"n1"}
+    assert waits_for("2.1.5", "true", "", refreshed, have_quorum="0") == set()
+
+
+def test_files_of_pacemaker_are_planned_as_it_does() -> None:
+    assert waits_for("2.1.5", "true", "") == set()
+
+
+@pytest.mark.parametrize(("version", "looked_for"), [("quorate-0.1.0", {"n1"}), ("2.1.5", set())])
+def test_nobody_is_promoted_while_a_node_in_maintenance_may_have_the_promoted_one(
+    version: str, looked_for: set[str]
+) -> None:
+    """Nothing is started there, so the promotion waits for no start."""
+    databases = clone("ms", primitive("db"), promotable="true")
+    root = live_cib(databases, options={"dc-version": version}, nodes=2, status={2: history("db", ("start", 0, 0))})
+    scores = {1: {"master-db": "10", "maintenance": "true"}, 2: {"master-db": "5"}}
+    graph = schedule(promotion(root, scores), NOW).graph
+    by_id = {action.id: (action, synapse) for synapse in graph.synapses for action in synapse.actions}
+    before, work = (
+        set(),
+        [id for id, (action, _) in by_id.items() if action.operation == "promote" and action.node == "n2"],
+    )
+    assert work
+    while work:
+        one = work.pop()
+        before.add(one)
+        work += [id for id in by_id[one][1].inputs if id not in before]
+    assert {by_id[id][0].node for id in before if by_id[id][0].operation == "monitor"} == looked_for
+
+
+@pytest.mark.parametrize("is_under_way", [False, True], ids=["asked for next", "under way"])
+def test_what_is_looked_for_stops_nobody_whom_it_would_not_have_moved(is_under_way: bool) -> None:
+    """After a refresh, the database would go to n2, though it may run on n1 and would stay there."""
+    database = primitive(
+        "db", '<meta_attributes id="m"><nvpair id="m1" name="resource-stickiness" value="500"/></meta_attributes>'
+    )
+    constraints = colocated("app", "db", "INFINITY") + '<rsc_location id="l" rsc="db" node="n2" score="100"/>'
+    status = {
+        1: history("app", ("start", 0, 0)),
+        2: history("app", ("monitor", 0, 7)) + history("db", ("monitor", 0, 7)),
+    }
+    if not is_under_way:
+        status[1] += history("db").replace(">", ' sought="true">', 1)
+    root = live_cib(
+        database + primitive("app"), constraints, options={"dc-version": "quorate-0.1.0"}, nodes=2, status=status
+    )
+    plan = Plan(begun(root, ("db", "monitor", "n1")) if is_under_way else root)
+    assert plan.waits(plan.get("app_stop_0"), plan.get("db_monitor_0", "n1"))
+
+
+@pytest.mark.parametrize("why", ["failed", "moves"])
+@pytest.mark.parametrize("is_sought", [True, False], ids=["refreshed", "never looked for"])
+@pytest.mark.parametrize(
+    "needs", [colocated("app", "db", "INFINITY"), ordered("db", "app")], ids=["colocated", "ordered"]
+)
+def test_what_is_looked_for_over_a_new_connection_does_not_hold_up_the_end_of_the_old_one(
+    why: str, is_sought: bool, needs: str
+) -> None:
+    """The connection to the remote node ends after the stops there, and the probe there waits for the next connection."""
+    remote = 'class="ocf" provider="pacemaker" type="remote"'
+    monitored = '<operations><op id="o" name="monitor" interval="10s"/></operations>'
+    moves = '<rsc_location id="f" rsc="far" node="n1" score="-INFINITY"/>' if why == "moves" else ""
+    connected = history("far", ("start", 0, 0), *([("monitor", 10_000, 1)] if why == "failed" else [])).replace(
+        DUMMY, remote
+    )
+    elsewhere = history("db", ("monitor", 0, 7)) + history("app", ("monitor", 0, 7))
+    root = live_cib(
+        primitive("db") + primitive("app") + f'<primitive id="far" {remote}>{monitored}</primitive>',
+        needs + '<rsc_location id="l" rsc="db" node="n2" score="100"/>' + moves,
+        options={"dc-version": "quorate-0.1.0"},
+        nodes=2,
+        status={1: connected + elsewhere, 2: history("far", ("monitor", 0, 7)).replace(DUMMY, remote) + elsewhere},
+    )
+    there = history("app", ("start", 0, 0)) + (history("db").replace(">", ' sought="true">', 1) if is_sought else "")
+    known = f'<lrm id="far"><lrm_resources>{there}</lrm_resources></lrm>'
+    root.find("status").append(
+        etree.fromstring(f'<node_state id="far" uname="far" remote_node="true" in_ccm="true">{known}</node_state>')
+    )
+    plan = Plan(root)
+    probe = plan.get("db_monitor_0", "far")
+    assert plan.find("far_stop_0", "n1")
+    assert not any(plan.waits(one, probe) for one in plan.actions if one.id in plan.inputs[probe.id])
+
+
+CHAIN = ordered("g", "web") + ordered("web", "app")
+BESIDE = colocated("web", "g", "INFINITY") + colocated("app", "web", "INFINITY")
+
+
+@pytest.mark.parametrize("is_under_way", [False, True], ids=["asked for next", "under way"])
+@pytest.mark.parametrize(("constraints", "home"), [(CHAIN + BESIDE, 1), (CHAIN, 2)], ids=["beside it", "elsewhere"])
+def test_what_needs_the_service_by_another_one_waits_for_the_probe_too(
+    is_under_way: bool, constraints: str, home: int
+) -> None:
+    """The database is the last of a group; `web` stands on the group, and `app` on `web`."""
+    resources = f'<group id="g">{primitive("ip")}{primitive("db")}</group>{primitive("web")}{primitive("app")}'
+    absent = "".join(history(name, ("monitor", 0, 7)) for name in ("web", "app"))
+    running = history("web", ("start", 0, 0)) + history("app", ("start", 0, 0))
+    status = {1: history("ip", ("start", 0, 0)), 2: history("ip", ("monitor", 0, 7)) + history("db", ("monitor", 0, 7))}
+    status = {node: text + (running if node == home else absent) for node, text in status.items()}
+    if not is_under_way:
+        status[1] += history("db").replace(">", ' sought="true">', 1)
+    root = live_cib(resources, constraints, options={"dc-version": "quorate-0.1.0"}, nodes=2, status=status)
+    plan = Plan(begun(root, ("db", "monitor", "n1")) if is_under_way else root)
+    probe = plan.get("db_monitor_0", "n1")
+    assert all(plan.waits(plan.get(f"{name}_stop_0", f"n{home}"), probe) for name in ("web", "app"))
+
+
+@pytest.mark.parametrize("ours", ["by its version", "by its nodes", "no"])
+def test_nothing_is_demoted_for_a_service_that_a_new_manager_has_yet_to_find(ours: str) -> None:
+    """The address runs on n2, whose manager was killed; the promoted instance on n1 is ordered after it."""
+    known = history("db", ("promote", 0, 0)) + history("ip", ("monitor", 0, 7))
+    sought = history("ip").replace(">", ' sought="true">', 1) + history("db").replace(">", ' sought="true">', 1)
+    options = {"dc-version": "quorate-0.1.0"} if ours == "by its version" else {}
+    databases = clone("ms", primitive("db"), promotable="true")
+    root = live_cib(
+        databases + primitive("ip"), ordered("ip", "ms"), options=options, nodes=2, status={1: known, 2: sought}
+    )
+    for state in root.iterfind("status/node_state") if ours == "by its nodes" else ():
+        state.set("crm-debug-origin", "quorate")
+    plan = Plan(promotion(root, {1: {"master-db": "10"}, 2: {"master-db": "5"}}))
+    demotion = plan.get("db_demote_0", "n1")
+    assert plan.waits(demotion, plan.get("ip_monitor_0", "n2")) is (ours != "no")
+
+
+def test_each_probe_of_a_long_group_looks_at_each_member_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    """After a refresh all of it is looked for at once."""
+    looked_at: list[str] = []
+    find = probe_orders.find_actions
+
+    def counted(rsc: Resource, key: str, node: Node | None = None) -> list[Action]:
+        looked_at.append(rsc.id)
+        return find(rsc, key, node)
+
+    monkeypatch.setattr(probe_orders, "find_actions", counted)
+    names = [f"r{number}" for number in range(12)]
+    group = f'<group id="g">{"".join(map(primitive, names))}</group>'
+    status = {1: "".join(history(name).replace(">", ' sought="true">', 1) for name in names)}
+    schedule(live_cib(group, options={"dc-version": "quorate-0.1.0"}, nodes=2, status=status), NOW)
+    assert 0 < len(looked_at) <= 2 * len(names) ** 2

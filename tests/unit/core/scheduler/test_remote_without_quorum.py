@@ -1,0 +1,30 @@
+"""A side without quorum: the other one may have its remote nodes by now."""
+
+from __future__ import annotations
+
+import pytest
+from lxml import etree
+
+from tests.build import history, live_cib, primitive
+from tests.unit.core.scheduler.test_schedule import DUMMY, actions
+
+REMOTE = 'class="ocf" provider="pacemaker" type="remote"'
+DEVICE = '<primitive id="f" class="stonith" type="fence_x"/>'
+
+
+@pytest.mark.parametrize(
+    ("quorum", "policy", "fences"),
+    [("1", "stop", True), ("0", "stop", False), ("0", "freeze", False), ("0", "ignore", True)],
+)
+def test_it_fences_none_of_them(quorum: str, policy: str, fences: bool) -> None:
+    connected = history("far", ("start", 0, 0)).replace(DUMMY, REMOTE)
+    options = {"fencing-enabled": "true", "no-quorum-policy": policy}
+    root = live_cib(
+        primitive("a") + f'<primitive id="far" {REMOTE}/>' + DEVICE, options=options, nodes=1, status={1: connected}
+    )
+    root.set("have-quorum", quorum)
+    stuck = f'<lrm id="far"><lrm_resources>{history("a", ("stop", 0, 1))}</lrm_resources></lrm>'
+    root.find("status").append(
+        etree.fromstring(f'<node_state id="far" uname="far" remote_node="true" in_ccm="true">{stuck}</node_state>')
+    )
+    assert bool({key for key, _ in actions(root) if key.startswith("stonith-far")}) is fences

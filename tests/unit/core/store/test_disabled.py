@@ -1,0 +1,168 @@
+"""An exception disables the store of a node: what the failing process leaves, and what the two machines then tell each other."""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from quorate.core.store import effects as fx
+from quorate.core.store import events as ev
+from quorate.core.store.clients import PATIENCE_NS
+from quorate.core.store.disabled import DisabledStore
+from quorate.core.store.machine import Store
+from quorate.core.store.table import KeyTable
+from quorate.host import clock
+from quorate.model.ids import SECOND
+from quorate.model.sentences import say
+from quorate.model.store import requests as rq
+from quorate.model.store.entries import Crew, Image
+from quorate.store import faults
+from quorate.store import service as module
+from quorate.store.service import StoreService
+from tests.unit.store.alone import Alone
+from tests.unit.store.test_store_service import made
+
+BOTH = Crew(1, ("d1", "d2"))
+
+
+class Pair:
+    """Two machines whose disks and messages work at once."""
+
+    def __init__(self) -> None:
+        self.stores = {
+            f"n{n}": Store(f"n{n}", f"n{3 - n}", f"b{n}", f"d{n}", Image(cluster=1, crew=BOTH), None, n, 0)
+            for n in (1, 2)
+        }
+        self.now = 0
+        self._answers: list[rq.Reply] = []
+        self._views = itertools.count(1)
+        self._run([(f"n{n}", ev.ManagerKnows(boot=f"b{3 - n}", may_take_over=True)) for n in (1, 2)])
+        self.meet()
+
+    def meet(self) -> None:
+        view = ev.Viewed((next(self._views),), is_both=True)
+        self._run([(node, view) for node in self.stores])
+
+    def disable_n1(self, crew: Crew = BOTH) -> None:
+        self.stores["n1"] = DisabledStore("n1", "n2", "b1", "d1", crew, self.now)
+        self.meet()
+
+    def ask(self, node: str, request: rq.Request) -> rq.Reply:
+        self._run([(node, ev.Asked(1, request))])
+        if not self._answers:
+            self.wait(PATIENCE_NS // SECOND)
+        return self._answers.pop()
+
+    def wait(self, seconds: int) -> None:
+        for _ in range(seconds):
+            self.now += SECOND
+            self._run([(node, ev.Tick()) for node in self.stores])
+
+    def _run(self, events: list[tuple[str, ev.Event]]) -> None:
+        for node, event in events:
+            for effect in self.stores[node].handle(event, self.now):
+                if isinstance(effect, fx.Send):
+                    events += [
+                        (receiver, ev.MessageHeard(effect.message, receiver == node)) for receiver in self.stores
+                    ]
+                elif isinstance(effect, fx.Save | fx.Replace):
+                    events.append((node, ev.Saved(effect.number)))
+                elif isinstance(effect, fx.Answer):
+                    self._answers.append(effect.answer)
+
+
+def fail(*_: object) -> None:
+    raise ZeroDivisionError("a secret value")
+
+
+def test_a_claim_of_a_disabled_store_stays_until_its_holder_releases_it() -> None:
+    pair = Pair()
+    assert pair.ask("n1", rq.Claim("job", holder="h")) == rq.Claimed("job", "n1", is_mine=True)
+    pair.disable_n1()
+    assert pair.ask("n1", rq.Claim("job", holder="h")) == rq.Unavailable("leaving")
+    pair.wait(60)
+    assert pair.ask("n1", rq.Release("job")) == rq.Refused(code="held-by-command", about="job")
+    assert (
+        pair.ask("n1", rq.Release("job", "another"))
+        == pair.ask("n2", rq.Claim("job"))
+        == rq.Claimed("job", "n1", is_mine=False)
+    )
+    assert pair.ask("n1", rq.Release("job", "h")) == rq.Claimed("job", "", is_mine=False)
+    assert pair.ask("n2", rq.Claim("job")) == rq.Claimed("job", "n2", is_mine=True)
+    assert pair.ask("n1", rq.Release("job")) == rq.Claimed("job", "n2", is_mine=False)
+
+
+@pytest.mark.parametrize("request_", [rq.Read(b"/a"), rq.Claim("job"), rq.Claims(), rq.Grant(1000), rq.Renew(1)])
+def test_a_disabled_store_answers_nothing_from_its_empty_table(request_: rq.Request) -> None:
+    pair = Pair()
+    pair.disable_n1()
+    assert pair.ask("n1", request_) == rq.Unavailable("disabled")
+
+
+def test_the_other_node_stays_closed_if_the_disabled_store_had_gone_on_alone() -> None:
+    pair = Pair()
+    pair.disable_n1(Crew(2, ("d1",)))
+    assert pair.ask("n2", rq.Claim("job")) == rq.Unavailable("may-be-old")
+    assert pair.ask("n1", rq.Release("job", "h")) == rq.Unavailable("disabled", may_count=True)
+
+
+def test_people_are_not_told_that_a_node_with_a_disabled_store_leaves() -> None:
+    assert rq.why_not(rq.Unavailable("leaving", because=say("store.disabled"))).code == "store.disabled"
+
+
+def test_a_machine_that_has_raised_handles_nothing_more(monkeypatch: pytest.MonkeyPatch) -> None:
+    store = Alone()
+    store.open()
+    with monkeypatch.context() as patch, pytest.raises(ZeroDivisionError):
+        patch.setattr(KeyTable, "apply", fail)
+        store.happens(ev.Asked(1, rq.Claim("job")))
+    with pytest.raises(RuntimeError):
+        store.node.handle(ev.Tick(), clock.now())
+
+
+class Exited(BaseException):
+    """The process has called `os._exit`."""
+
+
+@pytest.fixture
+def service(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> StoreService:
+    def exit_(code: int) -> None:
+        raise Exited(code)
+
+    monkeypatch.setattr(module.os, "_exit", exit_)
+    service = made()
+    service._where = msgspec.structs.replace(service._where, run=tmp_path)
+    service._store = Store("n1", "n2", "b1", "d1", Image(), None, fresh=1, now=0)
+    return service
+
+
+@pytest.mark.parametrize(("owner", "method"), [(Store, "handle"), (StoreService, "_tell_manager")])
+def test_an_exception_is_recorded_for_one_process_without_its_text(
+    owner: type, method: str, service: StoreService, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    service._programs = Alone().programs
+    monkeypatch.setattr(owner, method, fail)
+    with pytest.raises(Exited, match="70"):
+        asyncio.run(service._guard(service._tick()))
+    fault = faults.take_fault(tmp_path)
+    assert (
+        fault is not None
+        and fault.cause.startswith("ZeroDivisionError in fail (test_disabled.py:")
+        and "secret" not in fault.cause
+    )
+    assert faults.take_fault(tmp_path) is None
+
+
+@pytest.mark.parametrize(("cpu_seconds", "codes"), [(3.0, [75, 75, 75, 70]), (0.0, [75, 75, 75, 75])])
+def test_a_store_that_spins_again_and_again_is_disabled_and_a_frozen_one_is_not(
+    cpu_seconds: float, codes: list[int], service: StoreService, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(module.time, "process_time", itertools.count(0.0, cpu_seconds).__next__)
+    service._ticked_at = clock.now() - module.HANGS_NS
+    for code in codes:
+        with pytest.raises(Exited, match=str(code)):
+            service._watch()

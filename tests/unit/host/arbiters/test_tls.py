@@ -1,0 +1,155 @@
+"""Certificates as plain openssl makes them: no key usage, no authority key identifier. Python 3.13 refuses them unless told otherwise."""
+
+from __future__ import annotations
+
+import contextlib
+import datetime
+import ipaddress
+import socket
+import ssl
+import sys
+import threading
+from collections.abc import Iterator
+from pathlib import Path
+from types import ModuleType
+
+import pytest
+from click.testing import CliRunner
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
+from cryptography.x509.oid import NameOID
+
+from quorate.cli.quorate_arbiter import arbiter
+from quorate.host.arbiters import tls
+from tests import REPO_ROOT
+
+BEGIN, END = datetime.datetime(2020, 1, 1), datetime.datetime(2120, 1, 1)
+
+
+@pytest.fixture(autouse=True)
+def strict(monkeypatch: pytest.MonkeyPatch) -> None:
+    """What 3.13 does."""
+    make = ssl.create_default_context
+
+    def strictly(*arguments: object, **options: object) -> ssl.SSLContext:
+        context = make(*arguments, **options)  # type: ignore[arg-type]
+        context.verify_flags |= ssl.VERIFY_X509_STRICT
+        return context
+
+    monkeypatch.setattr(ssl, "create_default_context", strictly)
+
+
+def _sign(
+    directory: Path, name: str, issuer: str, signed_by: ec.EllipticCurvePrivateKey | None
+) -> ec.EllipticCurvePrivateKey:
+    """`openssl x509 -req`, and `openssl req -x509` with one extension (`signed_by` None: by itself)."""
+    key = ec.generate_private_key(ec.SECP256R1())
+    subject, by = (x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, each)]) for each in (name, issuer))
+    made = (
+        x509.CertificateBuilder()
+        .subject_name(subject)
+        .issuer_name(by)
+        .public_key(key.public_key())
+        .serial_number(x509.random_serial_number())
+        .not_valid_before(BEGIN)
+        .not_valid_after(END)
+        .add_extension(x509.SubjectAlternativeName([x509.IPAddress(ipaddress.ip_address("127.0.0.1"))]), False)
+    )
+    if signed_by is None:
+        made = made.add_extension(x509.BasicConstraints(ca=True, path_length=None), False)
+    certificate = made.sign(signed_by or key, hashes.SHA256())
+    (directory / f"{name}.crt").write_bytes(certificate.public_bytes(Encoding.PEM))
+    (directory / f"{name}.key").write_bytes(key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()))
+    return key
+
+
+@pytest.fixture(params=["by itself", "by an authority"])
+def authority(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
+    """Who vouches for `server.crt`."""
+    if request.param == "by itself":
+        _sign(tmp_path, "server", "server", None)
+        return tmp_path / "server.crt"
+    _sign(tmp_path, "server", "ours", _sign(tmp_path, "ours", "ours", None))
+    return tmp_path / "ours.crt"
+
+
+@contextlib.contextmanager
+def _server(directory: Path) -> Iterator[int]:
+    context = tls.server_context(str(directory / "server.crt"), str(directory / "server.key"))
+    with socket.create_server(("127.0.0.1", 0)) as listening:
+
+        def talk() -> None:
+            with contextlib.suppress(OSError), context.wrap_socket(listening.accept()[0], server_side=True) as there:
+                there.sendall(b"here")
+
+        thread = threading.Thread(target=talk, daemon=True)
+        thread.start()
+        yield listening.getsockname()[1]
+        thread.join()
+
+
+def _reaches(context: ssl.SSLContext, directory: Path) -> bytes:
+    with _server(directory) as port, socket.create_connection(("127.0.0.1", port)) as plain:
+        with context.wrap_socket(plain, server_hostname="127.0.0.1") as there:
+            return there.recv(9)
+
+
+def _agent(path: str) -> ModuleType:
+    file = REPO_ROOT / "agents" / path
+    module = ModuleType("agent")
+    module.__file__ = str(file)
+    exec(compile(file.read_text(), str(file), "exec"), module.__dict__)
+    return module
+
+
+def test_python_refuses_them_by_itself(tmp_path: Path):
+    _sign(tmp_path, "server", "ours", _sign(tmp_path, "ours", "ours", None))
+    with pytest.raises(ssl.SSLCertVerificationError, match="Missing Authority Key Identifier"):
+        _reaches(ssl.create_default_context(cafile=str(tmp_path / "ours.crt")), tmp_path)
+
+
+def test_the_daemon_accepts_them(authority: Path, tmp_path: Path):
+    assert _reaches(tls.client_context(str(authority)), tmp_path) == b"here"
+
+
+def test_the_lock_resource_accepts_them(authority: Path, tmp_path: Path):
+    from types import SimpleNamespace
+    from urllib.parse import urlsplit
+
+    given = SimpleNamespace(client="", parts=urlsplit("https://127.0.0.1"), ca_file=str(authority), interface="plain")
+    assert _reaches(_agent("resource/quorate/lock").Service(given).context, tmp_path) == b"here"
+
+
+def test_the_fence_agent_of_the_witness_accepts_them(authority: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
+    monkeypatch.setattr(sys, "dont_write_bytecode", True)
+    monkeypatch.syspath_prepend(REPO_ROOT / "agents/fence")
+    agent = _agent("fence/fence_quorate_witness")
+    given = {"url": "https://127.0.0.1:1", "power_timeout": "1", "server_ca": str(authority)}
+    assert _reaches(agent.connection(given)._context, tmp_path) == b"here"
+
+
+def test_the_certificate_that_init_makes_is_accepted_by_the_strictest(tmp_path: Path):
+    arguments = [
+        str(tmp_path / "arbiter.toml"),
+        "--state-dir",
+        str(tmp_path / "state"),
+        "--name",
+        "127.0.0.1",
+        "--name",
+        "locks",
+    ]
+    done = CliRunner().invoke(arbiter, ["init", *arguments])
+    assert done.exit_code == 0 and "made for 127.0.0.1, locks" in done.output
+    for kind in ("crt", "key"):
+        (tmp_path / f"arbiter.{kind}").rename(tmp_path / f"server.{kind}")
+    assert (tmp_path / "server.key").stat().st_mode & 0o777 == 0o600
+    assert _reaches(ssl.create_default_context(cafile=str(tmp_path / "server.crt")), tmp_path) == b"here"
+
+
+def test_init_leaves_a_certificate_that_is_there(tmp_path: Path):
+    (tmp_path / "arbiter.crt").write_text("ours")
+    done = CliRunner().invoke(arbiter, ["init", str(tmp_path / "arbiter.toml"), "--state-dir", str(tmp_path / "state")])
+    assert done.exit_code == 0 and "which was there" in done.output
+    assert (tmp_path / "arbiter.crt").read_text() == "ours" and not (tmp_path / "arbiter.key").exists()

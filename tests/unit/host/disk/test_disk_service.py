@@ -1,0 +1,709 @@
+"""The quorum disk on a real file, with the real codec, thread, socket and driver: two nodes in one process."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import shutil
+import socket
+import subprocess
+import threading
+import time
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import msgspec
+import pytest
+from click.testing import CliRunner, Result
+
+from quorate.base import frames
+from quorate.cli import disk as disk_command
+from quorate.core.arbitration import disk_format as form
+from quorate.core.arbitration import disk_timing
+from quorate.host import clock, places
+from quorate.host.arbiters import Driver, Surroundings, open_driver
+from quorate.host.disk import coming
+from quorate.host.disk import setup as disk_setup
+from quorate.host.disk.access import DiskError, DiskFile, DiskThread, open_disk
+from quorate.host.disk.service import DiskService, disk_keys, socket_of, stamp_of
+from quorate.host.log import Log
+from quorate.host.stamp import ARMED, StampReader, StampWriter, watchdog_stamp_of
+from quorate.model import settings
+from quorate.model.arbiters import COMING, Arbiter, ArbiterAnswer, Operation, Question, Verdict
+from quorate.model.files import authkey
+from tests import REPO_ROOT
+from tests.waiting import PATIENCE_SECONDS, punctual, until
+
+DISK_BYTES = 1024 * 1024
+LEASE_MS = 3_000
+OLD, NEW = authkey.AuthKey(epoch=1, secret=b"s" * 32), authkey.AuthKey(epoch=2, secret=b"t" * 32)
+
+SETTINGS = """
+cluster = "{cluster}"
+node = "{node}"
+key_file = "{place}/authkey"
+state_dir = "{place}/state-{node}"
+run_dir = "{place}/run-{node}"
+self_fence_command = ["{place}/end-{node}"]
+[quorum]
+two_node = false
+[watchdog]
+device = "/dev/watchdog"
+timeout_ms = 15000
+[[arbiters]]
+name = "qd"
+kind = "disk"
+lease_ms = 3000
+timeout_ms = 1200
+interval_ms = 100
+options = {{ device = "{place}/disk", beat_ms = "100" }}
+[[nodes]]
+name = "n1"
+id = 1
+[[nodes]]
+name = "n2"
+id = 2
+[[links]]
+name = "a"
+kind = "udp"
+addresses = {{ n1 = "127.0.0.1", n2 = "127.0.0.2" }}
+"""
+
+
+def question(node: str, operation: Operation, key: int = 1, **more: int) -> Question:
+    fields = {"epoch": 1, "lineage": 1, "lease_ms": LEASE_MS, **more}
+    return Question(arbiter="qd", key=key, operation=operation, cluster="c", holder=node, members=(node,), **fields)
+
+
+class House:
+    """Two nodes' disk processes as threads, sharing one file."""
+
+    def __init__(self, place: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+        self.place = place
+        self.monkeypatch = monkeypatch
+        self.write_keys(OLD)
+        for node in ("n1", "n2"):
+            (place / f"quorate-{node}.toml").write_text(SETTINGS.format(place=place, node=node, cluster="c"))
+            (place / f"end-{node}").write_text(f'#!/bin/sh\necho "$1" >> {place}/ended-{node}\n')
+            (place / f"end-{node}").chmod(0o755)
+        self.keys = disk_keys(place / "authkey")
+        with open(place / "disk", "wb") as file:
+            file.truncate(DISK_BYTES)
+        disk_setup.make_disk(place / "disk", "c", (1, 2), self.keys, pause=lambda _: None)
+        monkeypatch.setattr("quorate.host.disk.service.end_node", self.end_node)
+        monkeypatch.setattr("quorate.host.disk.service.COMMAND_MS", 100)
+        self.is_over = threading.Event()
+        self.services: dict[str, DiskService] = {}
+        self.threads: dict[str, threading.Thread] = {}
+
+    def end_node(self, how: str, command: tuple[str, ...], log: Log) -> None:
+        """The command only: what follows when it fails would end the machine that runs the tests."""
+        subprocess.run([*command, how], check=False)
+        self.is_over.wait()
+
+    def write_keys(self, *keys: authkey.AuthKey) -> None:
+        scratch = self.place / "authkey.new"
+        scratch.write_text(authkey.render(keys))
+        scratch.chmod(0o600)
+        os.replace(scratch, self.place / "authkey")
+
+    def opens_with(self, key: authkey.AuthKey) -> bool:
+        try:
+            open_disk(self.place / "disk", "c", (form.derive_key(key.secret),)).file.close()
+        except DiskError:
+            return False
+        return True
+
+    def chosen(self, node: str) -> settings.Settings:
+        return places.load_settings(self.place / f"quorate-{node}.toml")
+
+    def make(self, node: str, boot: str = "1", arbiter: Arbiter | None = None) -> DiskService:
+        chosen = self.chosen(node)
+        where = places.places(chosen)
+        places.make_places(where)
+        self.monkeypatch.setenv("QUORATE_BOOT_ID", f"{node}-{boot}")
+        return DiskService(
+            chosen, where, arbiter or chosen.arbiters[0], Log(node, "disk", str(self.place / f"log-{node}"))
+        )
+
+    def start(self, node: str, boot: str = "1", arbiter: Arbiter | None = None) -> DiskService:
+        service = self.make(node, boot, arbiter)
+        thread = threading.Thread(target=service.run, daemon=True)
+        thread.start()
+        self.services[node], self.threads[node] = service, thread
+        return service
+
+    def stop(self, node: str) -> None:
+        service = self.services.pop(node)
+        service.stopped = True
+        self.threads.pop(node).join(PATIENCE_SECONDS)
+        service.close()
+
+    def surroundings(self, node: str) -> Surroundings:
+        chosen = self.chosen(node)
+        where = places.places(chosen)
+        return Surroundings(
+            cluster="c",
+            node=node,
+            node_id=chosen.node_id,
+            boot_id="",
+            nodes=(("n1", 1), ("n2", 2)),
+            run_dir=where.run,
+            state_dir=where.state,
+            secret=b"",
+        )
+
+    async def ask(self, node: str, operation: Operation, **more: int) -> ArbiterAnswer:
+        driver = open_driver(self.chosen(node).arbiters[0], self.surroundings(node))
+        try:
+            return await driver.ask(question(node, operation, **more))
+        finally:
+            await driver.close()
+
+    def asked(self, node: str, operation: Operation, **more: int) -> ArbiterAnswer:
+        return asyncio.run(self.ask(node, operation, **more))
+
+    def granted(self, node: str, **more: int) -> ArbiterAnswer:
+        answers: list[ArbiterAnswer] = []
+
+        def ask() -> bool:
+            answers.append(self.asked(node, Operation.ACQUIRE, **more))
+            return answers[-1].verdict is Verdict.GRANTED
+
+        until(ask, lambda: answers[-1])
+        return answers[-1]
+
+    def log(self, node: str) -> str:
+        return (self.place / f"log-{node}").read_text()
+
+    def until(self, ready: Callable[[], object]) -> None:
+        until(ready, lambda: [self.log(node) for node in self.services])
+
+
+@pytest.fixture
+def house(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[House]:
+    monkeypatch.delenv("QUORATE_RUN", raising=False)
+    with punctual():
+        made = House(tmp_path, monkeypatch)
+        yield made
+        for node in list(made.services):
+            made.stop(node)
+        made.is_over.set()
+
+
+def test_one_of_two_has_the_lock_and_it_passes_on_when_it_lapses(house: House) -> None:
+    house.start("n1")
+    house.start("n2")
+    first = house.granted("n1")
+    house.until(lambda: "n1 writes to quorum disk qd: it lives" in house.log("n2"))
+    assert house.asked("n1", Operation.RENEW).verdict is Verdict.GRANTED
+    refused = house.asked("n2", Operation.ACQUIRE)
+    assert (refused.verdict, refused.holder) == (Verdict.HELD, "n1")
+    assert "n1 lives on the disk although its heartbeats are gone; its manager is silent" in refused.detail
+    assert house.asked("n1", Operation.RENEW).verdict is Verdict.GRANTED
+    renewed_at = clock.now()
+    second = house.granted("n2")
+    assert clock.now() - renewed_at > LEASE_MS * 1_000_000
+    assert second.token > first.token
+    assert house.asked("n1", Operation.RENEW).verdict is Verdict.HELD
+    assert house.asked("n2", Operation.RELEASE).verdict is Verdict.FREE
+    assert house.asked("n1", Operation.LOOK).verdict is Verdict.FREE
+    assert house.asked("n1", Operation.ACQUIRE).token > second.token
+
+
+def test_two_takers_in_the_same_moment_are_not_both_granted(house: House) -> None:
+    house.start("n1")
+    house.start("n2")
+    house.until(lambda: all(service.machine is not None for service in house.services.values()))
+
+    async def both() -> list[ArbiterAnswer]:
+        return list(await asyncio.gather(*(house.ask(node, Operation.ACQUIRE) for node in ("n1", "n2"))))
+
+    for _ in range(5):
+        answers = asyncio.run(both())
+        granted = [answer.token for answer in answers if answer.verdict is Verdict.GRANTED]
+        assert len(granted) <= 1, answers
+        for node in ("n1", "n2"):
+            house.asked(node, Operation.RELEASE)
+
+
+def test_a_node_that_is_added_while_the_others_run_is_heeded_by_them(house: House) -> None:
+    text = SETTINGS.format(place=house.place, node="n3", cluster="c")
+    text = text.replace("[[links]]", '[[nodes]]\nname = "n3"\nid = 3\n[[links]]')
+    text = text.replace('n2 = "127.0.0.2"', 'n2 = "127.0.0.2", n3 = "127.0.0.3"')
+    (house.place / "quorate-n3.toml").write_text(text)
+    house.start("n1")
+    house.granted("n1")
+    house.asked("n1", Operation.RELEASE)
+    disk_setup.add_slots(house.place / "disk", "c", (1, 2, 3), house.keys)
+    house.start("n3")
+    house.granted("n3")
+    refused = house.asked("n1", Operation.ACQUIRE)
+    assert refused.verdict is Verdict.HELD
+    assert "node 3 holds it" in refused.detail
+
+
+def test_a_device_that_was_removed_and_came_back_is_opened_again(house: House, tmp_path: Path) -> None:
+    """To the kernel it is another one. Where another disk came in its place, nothing is written there."""
+    service = house.start("n1")
+    house.granted("n1")
+    disk, away = house.place / "disk", house.place / "away"
+    disk.rename(away)
+
+    def remove() -> None:
+        assert service._disk is not None
+        gone = os.open(tmp_path, os.O_RDONLY)
+        os.dup2(gone, service._disk.file._descriptor)
+        os.close(gone)
+
+    remove()
+    house.until(lambda: "there is no such device" in house.asked("n1", Operation.ACQUIRE).detail)
+    disk.write_bytes(bytes(DISK_BYTES))
+    house.until(lambda: "is not the quorum disk that was here before" in house.asked("n1", Operation.ACQUIRE).detail)
+    assert not any(disk.read_bytes())
+    away.rename(disk)
+    house.granted("n1")
+
+
+def test_an_older_configuration_is_refused(house: House) -> None:
+    house.start("n1")
+    house.start("n2")
+    house.granted("n1")
+    assert house.asked("n1", Operation.RENEW, epoch=7, lineage=2).verdict is Verdict.GRANTED
+    assert house.asked("n1", Operation.RELEASE, epoch=7, lineage=2).verdict is Verdict.FREE
+    stale = house.asked("n2", Operation.ACQUIRE, epoch=9, lineage=1)
+    assert stale.verdict is Verdict.STALE
+    assert "newer than epoch 9 of lineage 1" in stale.detail
+    assert house.asked("n2", Operation.ACQUIRE, epoch=7, lineage=2).verdict is Verdict.GRANTED
+
+
+def test_a_holder_that_was_started_anew_has_let_go(house: House) -> None:
+    house.start("n1")
+    house.start("n2")
+    house.granted("n1", lease_ms=90_000)
+    granted = clock.now()
+    house.stop("n1")
+    assert house.asked("n2", Operation.ACQUIRE).verdict is Verdict.HELD
+    house.start("n1", boot="2")
+    assert house.granted("n2").holder == "n2"
+    assert clock.now() - granted < 90 * 10**9, "the lease has not run out"
+
+
+def test_no_disk_process_and_a_broken_disk_are_silence_with_the_cause(house: House) -> None:
+    nobody = house.asked("n1", Operation.ACQUIRE)
+    assert nobody.verdict is Verdict.SILENT
+    assert "the disk process is not there" in nobody.detail
+    house.start("n1")
+    house.granted("n1")
+    with open(house.place / "disk", "r+b") as file:
+        file.truncate(0)
+    house.until(lambda: "too small" in house.asked("n1", Operation.RENEW).detail)
+    assert house.asked("n1", Operation.ACQUIRE).verdict is Verdict.SILENT
+
+
+def test_who_hangs_up_while_a_newer_question_takes_the_place_of_its_own(
+    house: House, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    service = house.make("n1")
+    while service.machine is None:
+        service.turn()
+    with (
+        socket.socket(socket.AF_UNIX) as newer,
+        socket.socket(socket.AF_UNIX) as older,
+        monkeypatch.context() as hanging,
+    ):
+        hanging.setattr(DiskThread, "put", lambda *_: None)
+        for client in (newer, older):
+            client.connect(str(socket_of(places.places(house.chosen("n1")).run, "qd")))
+            service.turn()
+        asked = frames.frame(msgspec.msgpack.encode(question("n1", Operation.LOOK)))
+        older.sendall(asked)
+        service.turn()
+        older.close()
+        newer.sendall(asked)
+        service.turn()  # both are ready, `newer` first
+        assert len(service._clients) == 1, "`newer` still waits for its answer"
+    service.close()
+
+
+def test_another_machine_in_the_same_slot_is_found_and_nothing_is_granted(house: House) -> None:
+    house.start("n1")
+    house.granted("n1")
+    disk = open_disk(house.place / "disk", "c", house.keys)
+    foreign = form.Record(node_id=1, boot=form.boot_digest("twin"), sequence=10**9)
+    for copy in (0, 1):
+        disk.write_record(0, copy, foreign)
+    house.until(lambda: "two nodes have the same id" in house.log("n1"))
+    assert house.asked("n1", Operation.RENEW).verdict is Verdict.SILENT
+    disk.file.close()
+
+
+def test_a_disk_does_not_answer_for_the_one_that_takes_its_place(house: House) -> None:
+    """The settings hold, and the process has not been started again yet: its grant would be another one than that of the other node."""
+    house.start("n1")
+    house.granted("n1")
+    former = house.chosen("n1").arbiters[0]
+    other = msgspec.structs.replace(former, options={**former.options, "device": str(house.place / "other")})
+    for party, verdict in ((former, Verdict.GRANTED), (other, Verdict.SILENT)):
+        asked = msgspec.structs.replace(question("n1", Operation.ACQUIRE), party=party)
+        driver = open_driver(former, house.surroundings("n1"))
+        assert asyncio.run(_once(driver, asked)).verdict is verdict
+
+
+async def _once(driver: Driver, asked: Question) -> ArbiterAnswer:
+    try:
+        return await driver.ask(asked)
+    finally:
+        await driver.close()
+
+
+def test_one_process_at_a_time_writes_for_a_node(house: House) -> None:
+    first = house.start("n1")
+    house.granted("n1")
+    second = house.make("n1")  # it has the socket now
+    thread = threading.Thread(target=second.run, daemon=True)
+    thread.start()
+    house.until(lambda: "has not ended yet" in house.asked("n1", Operation.ACQUIRE).detail)
+    house.stop("n1")
+    assert first.machine is not None
+    house.services["n1"], house.threads["n1"] = second, thread
+    house.granted("n1")
+
+
+def test_another_path_to_the_same_disk_makes_no_second_writer(house: House) -> None:
+    """Both would find the other's records in their slot, and stop for good."""
+    first = house.start("n1")
+    house.granted("n1")
+    (house.place / "by-id").symlink_to(house.place / "disk")
+    present = house.chosen("n1").arbiters[0]
+    other = msgspec.structs.replace(
+        present, name=f"qd{COMING}", options={**present.options, "device": str(house.place / "by-id")}
+    )
+    second = house.make("n1", arbiter=other)
+    while "has not ended yet" not in second._trouble:
+        second.turn()
+    assert second.machine is None and house.asked("n1", Operation.RENEW).verdict is Verdict.GRANTED
+    house.stop("n1")
+    while second.machine is None:
+        second.turn()
+    second.close()
+    assert first.machine is not None and first.machine.trouble == ""
+
+
+def test_a_disk_that_is_to_come_is_noted_and_waited_for(house: House) -> None:
+    new = msgspec.structs.replace(house.chosen("n1").arbiters[0], name=f"qd{COMING}", timeout_ms=20_000)
+    run = house.surroundings("n1").run_dir
+    run.mkdir(exist_ok=True)
+
+    async def asked() -> ArbiterAnswer:
+        answer = asyncio.create_task(
+            _once(open_driver(new, house.surroundings("n1")), question("n1", Operation.ACQUIRE))
+        )
+        while not coming.noted(run):
+            assert not answer.done()
+            await asyncio.sleep(0.05)
+        house.start("n1", arbiter=new)
+        return await answer
+
+    assert asyncio.run(asked()).verdict is Verdict.GRANTED
+
+
+def evict(house: House, *more: str) -> Result:
+    """By n1, of n2, whose power goes when it ends itself."""
+
+    def power_off() -> None:
+        house.until((house.place / "ended-n2").exists)
+        house.stop("n2")
+
+    switch = threading.Thread(target=power_off)
+    switch.start()
+    arguments = ["evict", "--config", str(house.place / "quorate-n1.toml"), "--node", "n2", "--how", "off", *more]
+    done = CliRunner().invoke(disk_command.disk, arguments, standalone_mode=False)
+    switch.join()
+    return done
+
+
+def test_a_letter_ends_the_node_and_the_writer_learns_it(house: House) -> None:
+    house.start("n1")
+    house.start("n2")
+    house.until(lambda: house.asked("n2", Operation.LOOK).verdict is Verdict.FREE)
+    done = evict(house, "--cause", "a test")
+    assert done.return_value == 0, done.output
+    assert "n2 has answered and writes no more" in done.output
+    ended = house.place / "ended-n2"
+    assert ended.read_text() == "off\n"
+    assert "a letter on the quorum disk, written by node 1: a test" in house.log("n2")
+    house.start("n2", boot="2")  # the letter was for the former boot
+    house.until(lambda: house.asked("n2", Operation.LOOK).verdict is Verdict.FREE)
+    assert ended.read_text() == "off\n"
+
+
+def test_a_node_that_comes_to_the_disk_late_is_not_taken_for_off(house: House) -> None:
+    """It has booted again and serves; its slot still shows the former boot when the letter is written."""
+    house.start("n2", boot="1")
+    house.until(lambda: house.asked("n2", Operation.LOOK).verdict is Verdict.FREE)
+    house.stop("n2")
+
+    def come_late() -> None:
+        disk = open_disk(house.place / "disk", "c", house.keys)
+        house.until(lambda: disk.read_letter(1) is not None)
+        disk.file.close()
+        house.start("n2", boot="2")
+
+    late = threading.Thread(target=come_late)
+    late.start()
+    done = evict(house, "--boot", "n2-2")
+    late.join()
+    assert done.return_value == 0, done.output
+    assert "n2 has answered and writes no more" in done.output
+
+
+def test_silence_of_a_node_without_an_armed_watchdog_proves_nothing(
+    house: House, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("quorate.core.arbitration.disk_timing.UNGUARDED_MS", 300)
+    house.start("n2")
+    house.until(lambda: house.asked("n2", Operation.LOOK).verdict is Verdict.FREE)
+    house.stop("n2")
+    arguments = ["evict", "--config", str(house.place / "quorate-n1.toml"), "--node", "n2"]
+    done = CliRunner().invoke(disk_command.disk, arguments, standalone_mode=False)
+    assert done.return_value == 1
+    assert "fence it in another way" in done.output
+
+
+def test_content_is_stamped_while_the_letter_box_is_read_or_most_are_here(house: House) -> None:
+    where = places.places(house.chosen("n1"))
+    service = house.start("n1")
+    reader = StampReader(stamp_of(where.run, "qd"))
+
+    def age_ms() -> int:
+        read = reader.read()
+        return (clock.now() - (read[1] if read else 0)) // 1_000_000
+
+    def is_stamped_on() -> None:
+        now = clock.now()
+        house.until(lambda: (reader.read() or (0, 0))[1] > now)
+
+    is_stamped_on()
+    view = [0b11]
+    manager, watchdog = StampWriter(where.stamp, clock.now()), StampWriter(watchdog_stamp_of(where.run), clock.now())
+    done = threading.Event()
+
+    def live() -> None:
+        while not done.wait(0.1):
+            manager.stamp(clock.now(), view[0])
+            watchdog.stamp(clock.now(), ARMED)
+
+    living = threading.Thread(target=live)
+    living.start()
+    try:
+        house.until(lambda: "sees n1 n2" in shown(house))
+        assert "watchdog 15000 ms" in shown(house)
+        with open(house.place / "disk", "r+b") as file:
+            file.truncate(0)
+        assert service.machine is not None
+        house.until(lambda: service.machine is not None and service.machine.trouble != "")
+        time.sleep(3.5)  # longer than the letter box may be unread
+        is_stamped_on()
+        view[0] = 0b01  # alone, and the disk is gone
+        house.until(lambda: age_ms() > disk_timing.STALE_MS)
+    finally:
+        done.set()
+        living.join()
+
+
+def shown(house: House) -> str:
+    done = CliRunner().invoke(
+        disk_command.disk, ["show", "--config", str(house.place / "quorate-n1.toml")], standalone_mode=False
+    )
+    return done.output
+
+
+def test_show_lists_the_slots_and_check_names_short_timeouts(house: House) -> None:
+    house.start("n1")
+    house.granted("n1")
+    text = shown(house)
+    assert "lock: n1, held (term " in text
+    assert "slot 0: n1 (id 1), lives, sequence " in text
+    assert "slot 1: n2 (id 2), never written" in text
+    arguments = ["check", "--config", str(house.place / "quorate-n1.toml")]
+    done = CliRunner().invoke(disk_command.disk, arguments, standalone_mode=False)
+    assert (done.return_value, done.output) == (0, f"{house.place}/disk: nothing is wrong\n")
+    toml = house.place / "quorate-n1.toml"
+    toml.write_text(
+        toml.read_text()
+        .replace("lease_ms = 3000", "lease_ms = 1000")
+        .replace("timeout_ms = 1200", "timeout_ms = 300")
+        .replace("interval_ms = 100", "interval_ms = 300")
+    )
+    done = CliRunner().invoke(disk_command.disk, arguments, standalone_mode=False)
+    assert done.return_value == 1
+    assert "make lease_ms 1200 or more" in done.output
+    assert "timeout_ms = 300: a grant needs eight operations" in done.output
+
+
+def test_the_fence_agent_keeps_its_contract(house: House) -> None:
+    agent = REPO_ROOT / "agents/fence/fence_quorate_disk"
+    house.start("n1")
+    house.granted("n1")
+    environment = {**os.environ, "QUORATE_CONFIG": str(house.place / "quorate-n1.toml")}
+    environment["PATH"] = f"{REPO_ROOT}/.venv/bin:{environment['PATH']}"
+
+    def call(text: str) -> subprocess.CompletedProcess[str]:
+        return subprocess.run(
+            [str(agent)],
+            input=text,
+            capture_output=True,
+            text=True,
+            env=environment,
+            timeout=PATIENCE_SECONDS,
+            check=False,
+        )
+
+    assert 'name="reboot"' in call("action=metadata\n").stdout
+    if shutil.which("quorate", path=environment["PATH"]) is None:
+        pytest.skip("the command quorate is not installed here: make test does it")
+    assert call("action=monitor\n").returncode == 0
+    assert call("action=list\n").stdout.splitlines() == ["n1,lives", "n2,never written"]
+    refused = call("action=off\nport=n2\n")
+    assert refused.returncode == 1
+    assert "n2 has never written to this disk" in refused.stderr
+
+
+def test_init_refuses_what_is_not_its_own(house: House) -> None:
+    path = house.place / "other"
+    with open(path, "wb") as file:
+        file.write(b"a file system" * 1000)
+        file.truncate(DISK_BYTES)
+    with pytest.raises(DiskError, match="something else has written here.*--force"):
+        disk_setup.make_disk(path, "c", (1,), house.keys)
+    disk_setup.make_disk(path, "other", (1,), house.keys, force=True, pause=lambda _: None)
+    with pytest.raises(DiskError, match=r"belongs to another cluster \(other\)"):
+        disk_setup.make_disk(path, "c", (1,), house.keys)
+    with open(path, "r+b") as file:
+        file.truncate(4096)
+    with pytest.raises(DiskError, match="wrong size: 4096 bytes"):
+        disk_setup.make_disk(path, "c", (1,), house.keys, force=True, pause=lambda _: None)
+    with pytest.raises(DiskError, match="there is no such device"):
+        disk_setup.make_disk(house.place / "none", "c", (1,), house.keys)
+    house.start("n1")
+    house.granted("n1")
+    with pytest.raises(DiskError, match="node 1 writes to it; stop quorate there first"):
+        disk_setup.make_disk(house.place / "disk", "c", (1, 2), house.keys, force=True, pause=lambda _: time.sleep(0.5))
+
+
+@pytest.mark.parametrize("at", [64 * 1024, 1020 * 1024])
+def test_init_refuses_a_file_system_that_begins_late(house: House, at: int) -> None:
+    """GFS2 and btrfs leave their first 64 KiB empty."""
+    path = house.place / "late"
+    with open(path, "wb") as file:
+        file.seek(at)
+        file.write(b"a superblock")
+        file.truncate(2 * DISK_BYTES)
+    before = path.read_bytes()
+    with pytest.raises(DiskError, match=f"something at byte {at}; .*--force"):
+        disk_setup.make_disk(path, "c", (1,), house.keys)
+    assert path.read_bytes() == before
+
+
+def test_init_refuses_what_another_machine_writes_even_with_force(house: House) -> None:
+    """Another cluster's disk, whose key is not known here; and a file system that is mounted elsewhere."""
+    path = house.place / "other"
+    path.write_bytes(bytes(DISK_BYTES))
+    disk_setup.make_disk(path, "other", (1,), (form.derive_key(b"o" * 32),))
+
+    def beat(_: float) -> None:
+        with open(path, "r+b") as file:
+            file.seek(form.record_at(4096, 0, 1))
+            file.write(b"a beat")
+
+    with pytest.raises(DiskError, match="another machine writes to it"):
+        disk_setup.make_disk(path, "c", (1,), house.keys, force=True, pause=beat)
+
+
+def test_a_disk_made_anew_repeats_no_token_and_slots_can_be_added_and_renewed(house: House) -> None:
+    house.start("n1")
+    first = house.granted("n1").token
+    house.stop("n1")
+    time.sleep(1.1)  # tokens follow the wall clock's seconds
+    disk_setup.make_disk(house.place / "disk", "c", (1,), house.keys, force=True, pause=lambda _: None)
+    house.start("n2")
+    house.until(lambda: "has no slot for n2 (id 2)" in house.log("n2"))
+    assert disk_setup.add_slots(house.place / "disk", "c", (1, 2), house.keys) == [2]
+    second = house.granted("n2").token
+    assert second > first
+    with open(house.place / "disk", "r+b") as file:
+        file.seek(form.record_at(4096, 0, 0))
+        file.write(b"\x01" * 8192)
+    house.until(lambda: "the slot of n1 is no block of a quorum disk" in house.asked("n2", Operation.RENEW).detail)
+    assert house.asked("n2", Operation.RENEW).verdict is Verdict.SILENT
+    disk_setup.renew_slot(house.place / "disk", "c", 1, house.keys, pause=lambda _: None)
+    house.until(lambda: house.asked("n2", Operation.RENEW).verdict is Verdict.GRANTED)
+
+
+def test_a_change_of_the_clusters_key_needs_no_thought_of_the_disk(house: House) -> None:
+    """Also while a node is off, and with a letter that lies in a box."""
+    disk = open_disk(house.place / "disk", "c", house.keys)
+    disk.write_letter(0, form.Letter(boot=b"f" * 16, number=5, how="off", by=2, wall_ms=1, cause="long ago"))
+    disk.file.close()
+    house.start("n1")
+    house.start("n2")
+    house.granted("n2")
+    house.stop("n2")
+    house.granted("n1")
+    house.write_keys(NEW, OLD)
+    house.until(lambda: house.opens_with(NEW))
+    assert house.opens_with(OLD)
+    house.write_keys(NEW)
+    house.until(lambda: not house.opens_with(OLD))
+    assert house.asked("n1", Operation.RENEW).verdict is Verdict.GRANTED
+    house.stop("n1")
+    house.start("n1")
+    house.start("n2")
+    house.granted("n1")
+    assert house.asked("n2", Operation.ACQUIRE).verdict is Verdict.HELD
+    assert "disk-fails" not in house.log("n1") + house.log("n2")
+
+
+def test_a_wrong_key_file_on_one_node_shuts_nobody_else_out(house: House) -> None:
+    service = house.start("n1")
+    house.granted("n1")
+    house.write_keys(NEW)
+    house.until(lambda: service._keys == (form.derive_key(NEW.secret),))
+    for _ in range(2):
+        assert house.asked("n1", Operation.RENEW).verdict is Verdict.GRANTED
+    assert house.opens_with(OLD)
+
+
+@pytest.fixture
+def loop_device(tmp_path: Path) -> Iterator[Path]:
+    if os.geteuid() != 0 or shutil.which("losetup") is None:
+        pytest.skip("loop devices need root and losetup: apt-get install util-linux")
+    image = tmp_path / "image"
+    with open(image, "wb") as file:
+        file.truncate(DISK_BYTES)
+    done = subprocess.run(["losetup", "-f", "--show", str(image)], capture_output=True, text=True, check=False)
+    if done.returncode:
+        pytest.skip(f"no loop device can be had here: {done.stderr.strip()}")
+    device = Path(done.stdout.strip())
+    yield device
+    subprocess.run(["losetup", "-d", str(device)], check=False)
+
+
+def test_a_loop_device_is_made_a_quorum_disk_only_once(loop_device: Path) -> None:
+    keys = (form.derive_key(b"s" * 32),)
+    header = disk_setup.make_disk(loop_device, "c", (1, 2), keys)
+    assert header.block_bytes == 512
+    disk = open_disk(loop_device, "c", keys)
+    record = form.Record(node_id=2, boot=form.boot_digest("x"), sequence=5)
+    disk.write_record(1, 1, record)
+    assert disk.read_records()[1] == record
+    assert disk.file.is_device
+    disk.file.close()
+    with pytest.raises(DiskError, match="already; --force"):
+        disk_setup.make_disk(loop_device, "c", (1, 2), keys, pause=lambda _: None)
+
+
+def test_only_disks_and_files_are_opened(tmp_path: Path) -> None:
+    with pytest.raises(DiskError, match="neither a block device nor a file"):
+        DiskFile(Path("/dev/null"))

@@ -1,0 +1,120 @@
+"""Which user and groups go with a request, and who waits until they are known."""
+
+from __future__ import annotations
+
+import grp
+import os
+import threading
+from pathlib import Path
+
+import pytest
+
+from quorate.host import accounts, clock, ipc
+from quorate.model.ids import SECOND as SECONDS
+from quorate.model.messages import protocol
+from tests.unit.host.sockets.test_ipc import House, asked, inside
+from tests.waiting import PATIENCE_SECONDS
+
+NOBODYS = 4_200_000_000  # no group has it
+FIRST, SECOND = sorted(grp.getgrall(), key=lambda each: each.gr_gid)[:2]
+
+
+def groups(path: Path, request: protocol.Request) -> tuple[str, ...]:
+    """As the manager is told them."""
+    found = []
+
+    async def test(house: House) -> None:
+        house.client().ask(request)
+        await house.until(lambda: bool(asked(house)))
+        found.extend(asked(house))
+
+    inside(test, path)
+    return found[0].groups
+
+
+def stranger(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Whoever connects is another user than the manager's, in the groups FIRST, SECOND and one without a name."""
+    monkeypatch.setattr(ipc, "peer_of", lambda connection: (os.getpid(), 4_711, FIRST.gr_gid))
+    monkeypatch.setattr(ipc, "is_in_group", lambda *_: True)
+    monkeypatch.setattr(ipc, "groups_of", lambda connection: (SECOND.gr_gid, NOBODYS))
+
+
+def test_a_users_supplementary_groups_count(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    stranger(monkeypatch)
+    told = protocol.CibQuery(serial=1, user="eve", groups=("operators",))  # which nobody believes
+    assert groups(tmp_path, told) == (FIRST.gr_name, SECOND.gr_name)
+
+
+def test_root_says_the_groups_of_whom_it_asks_for(tmp_path: Path) -> None:
+    assert groups(tmp_path, protocol.CibQuery(serial=1, user="eve", groups=("operators",))) == ("operators",)
+    assert (
+        groups(tmp_path, protocol.CibQuery(serial=1, user="eve")) == groups(tmp_path, protocol.CibQuery(serial=1)) == ()
+    )
+
+
+def test_a_directory_service_that_hangs_holds_up_nobody_else(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    is_asked, is_back = threading.Event(), threading.Event()
+
+    def slow(id: int) -> grp.struct_group:
+        is_asked.set()
+        assert is_back.wait(PATIENCE_SECONDS)
+        return FIRST
+
+    async def test(house: House) -> None:
+        with monkeypatch.context() as other:
+            stranger(other)
+            other.setattr(grp, "getgrgid", slow)
+            for _ in range(2):
+                house.client().ask(protocol.CibQuery(serial=1))
+            await house.until(lambda: len(house.server._clients) == 2 and is_asked.is_set())
+            gone = house.clients.pop()
+            house.server.cut_stuck(clock.now() + 20 * SECONDS)
+        house.client().ask(protocol.CibQuery(serial=2))
+        await house.until(lambda: bool(asked(house)))
+        assert [event.request.serial for event in asked(house)] == [2]
+        gone.socket.close()
+        is_back.set()
+        await house.until(lambda: len(asked(house)) == 3)
+        assert {event.user for event in asked(house)[1:]} == {"4711"}
+        assert len([thread for thread in threading.enumerate() if thread.name == "names"]) <= 1
+
+    inside(test, tmp_path)
+
+
+def test_who_is_not_known_in_time_is_cut(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    stranger(monkeypatch)
+    monkeypatch.setattr(ipc.Callers, "_look_up", lambda *_: None)  # nobody answers
+
+    async def test(house: House) -> None:
+        client = house.client()
+        client.ask(protocol.CibQuery(serial=1))
+        await house.until(lambda: bool(house.server._clients))
+        house.server.cut_stuck(clock.now() + 31 * SECONDS)
+        assert await client.is_cut() and not asked(house)
+        assert "does not tell the names" in house.log.read_text()
+
+    inside(test, tmp_path)
+
+
+def test_the_number_of_a_user_who_is_gone_has_his_rights_no_more(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    stranger(monkeypatch)
+    names: list[str | type[Exception]] = ["maria", accounts.Silent, "rita", accounts.Gone]
+
+    def name_of(uid: int) -> str:
+        found = names.pop(0)
+        if isinstance(found, str):
+            return found
+        raise found
+
+    monkeypatch.setattr(accounts, "name_of", name_of)
+    monkeypatch.setattr(ipc, "YOUNG_NS", 0)
+
+    async def test(house: House) -> None:
+        for count in range(1, 5):
+            house.client().ask(protocol.CibQuery(serial=count))
+            await house.until(lambda count=count: len(asked(house)) == count)  # type: ignore[misc]
+        assert [event.user for event in asked(house)] == ["maria", "maria", "rita", "4711"]
+
+    inside(test, tmp_path)

@@ -1,0 +1,229 @@
+"""The agent and the keeper together, on a kernel made of folders: codes, bad parameters, a keeper that is started again."""
+
+from __future__ import annotations
+
+import json
+import os
+import socket
+import subprocess
+import sys
+import threading
+import time
+import xml.etree.ElementTree as ElementTree
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from quorate.host import clock
+from quorate.host.volume_export import requests
+from quorate.host.volume_export.keeper import Keeper, completed
+from quorate.host.volume_export.operations import Operations
+from quorate.host.volume_export.requests import Reply, Volume
+from quorate.host.volume_export.system import StepFailed
+from quorate.model.ids import SECOND
+from tests import REPO_ROOT
+from tests.waiting import PATIENCE_SECONDS, until
+
+from .kernel import FakeSight, FakeSystem
+
+AGENT = REPO_ROOT / "agents/resource/quorate/VolumeFront"
+GIVEN = {"set": "md11", "volume": "lun", "serial": "5e711000", "inner": "c1:10.1.0.1;c2:10.1.0.2"}
+CLONE = {"CRM_meta_promoted_max": "1", "CRM_meta_notify": "true", "CRM_meta_on_node": "c1", "CRM_meta_timeout": "60000"}
+
+
+class Node:
+    def __init__(self, folder: Path) -> None:
+        self.system, self.run = FakeSystem(folder / "kernel"), folder / "run"
+        (self.run / "fronts").mkdir(parents=True)
+        self.programs = folder / "bin"
+        self.programs.mkdir()
+        for name in ("dmsetup", "iscsiadm", "modprobe", "quorate"):
+            (self.programs / name).write_text("#!/bin/sh\nexit 1\n")
+            (self.programs / name).chmod(0o755)
+        self.keeper = threading.Thread()
+
+    def start_keeper(self) -> None:
+        keeper = Keeper(
+            self.run / "fronts", lambda volume, node: Operations(self.system, volume, node), FakeSight(), completed
+        )  # type: ignore[arg-type]
+        listener = keeper.open()
+        self.keeper = threading.Thread(target=keeper.run, args=(listener,), daemon=True)
+        self.keeper.start()
+
+    def agent(self, action: str, **given: str) -> tuple[int, str]:
+        """Exit code and reason."""
+        named = {f"OCF_RESKEY_{name}": value for name, value in {**GIVEN, **CLONE, **given}.items() if value}
+        environment = {"PATH": f"{self.programs}:{os.environ['PATH']}", "QUORATE_RUN": str(self.run), **named}
+        done = subprocess.run([AGENT, action], env=environment, capture_output=True, text=True, check=False)
+        return done.returncode, done.stderr.removeprefix("ocf-exit-reason:").strip()
+
+
+@pytest.fixture
+def node(tmp_path: Path) -> Iterator[Node]:
+    yield Node(tmp_path)
+
+
+def test_the_life_of_a_front(node: Node) -> None:
+    assert node.agent("monitor") == (7, "") and node.agent("stop") == (0, "")
+    node.start_keeper()
+    assert (node.run / "fronts/socket").stat().st_mode & 0o777 == 0o600
+    assert node.agent("start") == (0, "")
+    code, reason = node.agent("promote")
+    assert code == 1 and reason == "the volume vmd11-lun is not active on this node"
+    node.system.add_block("dm-5", mapped="vmd11-lun")
+    node.system.add_block("253:5", mapped="vmd11-lun")
+    assert node.agent("promote") == (0, "") and node.agent("monitor") == (8, "")
+    assert node.agent("demote") == (0, "") and node.agent("monitor")[0] == 0
+    assert node.agent("stop", serial="wrong") == (0, "")
+    node.keeper.join(PATIENCE_SECONDS)
+    assert not node.keeper.is_alive() and os.listdir(node.run / "fronts") == []
+
+
+def test_a_known_front_needs_one_question_and_most_notifications_none(
+    node: Node, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(
+        "quorate.host.volume_export.keeper.IDLE_NS", PATIENCE_SECONDS * SECOND
+    )  # the next action may come late
+    node.start_keeper()
+    assert node.agent("monitor", serial="wrong")[0] == 6  # it is asked for in full
+    assert node.agent("start") == (0, "")
+    assert node.agent("monitor", serial="wrong") == (0, "")
+    assert node.agent("monitor", CRM_meta_notify_inactive_resource='"') == (
+        0,
+        "",
+    )  # nothing that would have to be marked
+    told = {
+        "CRM_meta_notify_type": "post",
+        "CRM_meta_notify_operation": "promote",
+        "CRM_meta_notify_promote_uname": "c2",
+    }
+    assert node.agent("notify", **told) == (0, "")
+    for name, value in {"type": "pre", "operation": "demote", "promote_uname": "c1 c2"}.items():
+        assert node.agent("notify", **{**told, f"CRM_meta_notify_{name}": value, "set": ""}) == (0, "")
+
+
+@pytest.mark.parametrize("answer", [b'{"code":1,"reason":"this node stood still"}\n', b""])
+def test_a_promotion_that_was_refused_is_not_asked_for_again(node: Node, answer: bytes) -> None:
+    """The second time the keeper would grant it."""
+    actions: list[str] = []
+
+    def keeper() -> None:
+        while True:
+            connection, _ = listener.accept()
+            with connection:
+                actions.append(json.loads(connection.recv(65536))["action"])
+                connection.sendall(answer)
+
+    with socket.socket(socket.AF_UNIX) as listener:
+        listener.bind(str(node.run / "fronts/socket"))
+        listener.listen()
+        threading.Thread(target=keeper, daemon=True).start()
+        said = "this node stood still" if answer else "the keeper of the fronts ended before it had answered"
+        assert node.agent("promote") == (1, said)
+    assert actions == ["promote"]
+
+
+def test_the_command_starts_a_keeper_that_ends_by_itself(node: Node) -> None:
+    """In the background; a second one finds the first."""
+    environment = {**os.environ, "QUORATE_RUN": str(node.run)}
+    for _ in range(2):
+        subprocess.run(
+            [sys.executable, "-m", "quorate.command", "fronts"], env=environment, check=True, timeout=PATIENCE_SECONDS
+        )
+        assert (node.run / "fronts/socket").exists()
+    assert node.agent("monitor") == (7, "")
+    until(lambda: not (node.run / "fronts/socket").exists())
+
+
+def test_a_keeper_waits_for_the_slow_agent_that_has_started_it(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    late = 0
+    now = clock.now
+    monkeypatch.setattr(clock, "now", lambda: now() + late)
+    node.start_keeper()
+    late = 20 * SECOND
+    assert node.agent("start") == (0, "") and node.agent("stop") == (0, "")
+    node.keeper.join(PATIENCE_SECONDS)
+    assert not node.keeper.is_alive()
+
+
+def test_a_keeper_does_not_end_before_the_last_agent_has_its_answer(
+    node: Node, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A stop may take longer than a keeper without a front stays."""
+    sent: list[object] = []
+
+    def encode(value: object) -> bytes:
+        if isinstance(value, Reply):
+            time.sleep(0.5)
+            sent.append(value)
+        return requests.encode(value)
+
+    node.start_keeper()
+    assert node.agent("start") == (0, "")
+    monkeypatch.setattr("quorate.host.volume_export.keeper.IDLE_NS", 0)
+    monkeypatch.setattr("quorate.host.volume_export.keeper.encode", encode)
+    stop = threading.Thread(target=node.agent, args=("stop",))
+    stop.start()
+    node.keeper.join(PATIENCE_SECONDS)
+    assert sent == [Reply(code=0)]
+    stop.join()
+
+
+@pytest.mark.parametrize("inner", ["c1:10.1.0.1;../../../../evil:10.1.0.2", "c1:10.1.0.1;..:10.1.0.2"])
+def test_a_nodes_name_leads_nowhere_else(node: Node, tmp_path: Path, inner: str) -> None:
+    node.start_keeper()
+    code, reason = node.agent("start", inner=inner)
+    assert code == 1 and "is no name that the kernel could give" in reason
+    assert not list(tmp_path.rglob("evil")) and not list((node.run / "fronts").glob("*.front"))
+
+
+@pytest.mark.parametrize(
+    ("given", "said"),
+    [
+        ({"set": ""}, "the parameter set is missing"),
+        ({"set": "md-1"}, "set='md-1': a letter, then letters, digits and _"),
+        ({"serial": "abc"}, "8 to 32 hexadecimal digits"),
+        ({"portals": "c1:10.0.0.300"}, "'10.0.0.300' is no IP address"),
+        ({"portals": "c1"}, "give each node once"),
+        ({"portals": "c1:10.1.0.1:3261"}, "is in portals and in inner"),
+        ({"inner": "c1:10.1.0.1"}, "one address for each of the controllers"),
+        ({"hold_limit": "0"}, "a number of seconds from 5 to 300"),
+        ({"client_silence": "900ms"}, "a number of seconds from 1 to 60"),
+        ({"client_silence": "2m"}, "a number of seconds from 1 to 60"),
+        ({"target": "disk"}, "a name such as iqn."),
+    ],
+)
+def test_a_wrong_parameter_is_one_sentence(node: Node, given: dict[str, str], said: str) -> None:
+    code, reason = node.agent("validate-all", **given)
+    assert code == 6 and said in reason and "\n" not in reason
+
+
+def test_what_the_clone_needs(node: Node) -> None:
+    assert node.agent("validate-all", inner="c1:fd00::1;c2:[fd00::2]:3300") == (0, "")
+    assert node.agent("validate-all", client_silence="1500ms", hold_limit="20s") == (0, "")
+    assert "notify=true" in node.agent("start", CRM_meta_notify="false")[1]
+    assert "promotable" in node.agent("start", CRM_meta_promoted_max="")[1]
+    assert node.agent("dance")[0] == 3
+
+
+def test_metadata() -> None:
+    done = subprocess.run([AGENT, "meta-data"], capture_output=True, check=True)
+    root = ElementTree.fromstring(done.stdout)
+    assert {each.get("name") for each in root.iter("parameter") if each.get("required") == "1"} == {
+        "set",
+        "volume",
+        "serial",
+    }
+    assert {"promote", "demote", "notify"} <= {each.get("name") for each in root.iter("action")}
+
+
+def test_addresses_come_from_the_settings_where_none_are_given(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("QUORATE_CONFIG", str(tmp_path / "none.toml"))
+    with pytest.raises(StepFailed, match="give them with inner="):
+        completed(Volume(set="md11", volume="lun"), "c1")
+    with pytest.raises(StepFailed, match="no address of c3"):
+        completed(Volume(set="md11", volume="lun", inner={"c1": "10.1.0.1:3261"}), "c3")
+    known = completed(Volume(set="md11", volume="lun", inner={"c1": "10.1.0.1:3261"}), "c1")
+    assert known.portals == {"c1": ("0.0.0.0:3260",)}

@@ -1,0 +1,57 @@
+"""How `make test` shares the tests among its processes."""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from unittest import mock
+
+import pytest
+from xdist.scheduler import LoadScopeScheduling
+
+from tests import REPO_ROOT
+from tests.sharing import LONG, Sharing, together
+
+LIVE, OTHER = "tests/cluster/test_order.py", "tests/unit/machinery/test_find.py"
+
+
+def test_what_shares_a_cluster_runs_in_one_process() -> None:
+    name = "tests/cluster/test_faults.py"
+    assert (
+        together(f"{name}::test_a[heartbeat]")
+        == together(f"{name}::test_b[2-heartbeat]")
+        == together(f"{name}::test_c")
+        == name
+    )
+    assert (
+        together(f"{name}::test_a[corosync]") == together(f"{name}::test_b[corosync-serving]") == f"{name} on Corosync"
+    )
+    assert together("tests/contract/test_groups.py::test_a[corosync]") == "tests/contract/test_groups.py"
+
+
+def test_long_files_are_there() -> None:
+    assert [name for name in LONG if not (REPO_ROOT / name).exists()] == []
+
+
+@pytest.mark.parametrize(("worker", "taken"), [("computes", [OTHER, LONG[0], LIVE]), ("waits", [LONG[0], LIVE, OTHER])])
+def test_each_process_takes_its_own_kind_first_and_the_longest_of_it(
+    worker: str, taken: list[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("os.cpu_count", lambda: 1)
+    found: list[str] = []
+    monkeypatch.setattr(
+        LoadScopeScheduling, "_assign_work_unit", lambda self, node: found.append(self.workqueue.popitem(last=False)[0])
+    )
+    sharing = Sharing(mock.Mock(getvalue=lambda name: ["popen"]), mock.Mock())
+    sharing.assigned_work = OrderedDict.fromkeys(("computes", "waits"))  # type: ignore[assignment]
+    sharing.workqueue = OrderedDict.fromkeys((LIVE, LONG[0], OTHER))  # type: ignore[assignment]
+    for _ in taken:
+        sharing._assign_work_unit(worker)  # type: ignore[arg-type]
+    assert found == taken
+
+
+def test_what_a_crashed_process_had_ended_is_not_given_away_again() -> None:
+    """Who gets a file without a test to run has nothing to report, so it gets nothing more, and the run never ends."""
+    sharing = Sharing(mock.Mock(getvalue=lambda name: ["popen"]), mock.Mock())
+    sharing.assigned_work["crashed"] = {LIVE: {"a": True, "b": True}, OTHER: {"c": True, "d": False}}  # type: ignore[index]
+    assert sharing.remove_node("crashed") == "d"  # type: ignore[arg-type]
+    assert list(sharing.workqueue) == [OTHER]

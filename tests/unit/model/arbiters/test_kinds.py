@@ -1,0 +1,30 @@
+"""Each kind of arbiter that a node asks has a driver and stands in the docs."""
+
+from __future__ import annotations
+
+import inspect
+from importlib import import_module
+from importlib.util import find_spec
+
+import pytest
+
+from quorate.host import arbiters
+from quorate.model.arbiters import NATURES, Nature
+from tests import REPO_ROOT
+
+PAGE = REPO_ROOT / "docs" / "split-brain.md"
+
+
+@pytest.mark.parametrize("kind", [kind for kind, nature in NATURES.items() if nature is not Nature.POSTPONE])
+def test_each_kind_that_is_asked_has_a_driver(kind: str) -> None:
+    module = f"{arbiters.__name__}.{kind}"
+    assert find_spec(module), f"write src/quorate/host/arbiters/{kind}.py with a class Driver (docs/extending.md)"
+    driver = import_module(module).Driver
+    assert list(inspect.signature(driver).parameters) == ["arbiter", "surroundings"]
+    assert all(inspect.iscoroutinefunction(getattr(driver, name)) for name in ("ask", "close"))
+
+
+def test_the_page_about_split_brain_says_what_each_kind_can_do() -> None:
+    top = PAGE.read_text().partition("\n## ")[0]
+    missing = [kind for kind in NATURES if f"`{kind}`" not in top]
+    assert not missing, "add them to the table of kinds at the top of docs/split-brain.md"

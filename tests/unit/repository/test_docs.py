@@ -1,0 +1,61 @@
+"""Pages for developers name only files, tests and planted bugs that exist."""
+
+from __future__ import annotations
+
+import ast
+import re
+from functools import cache
+from pathlib import Path
+
+import pytest
+
+from quorate.simulation.campaigns.daily.mutants import BUGS
+from quorate.simulation.campaigns.group.mutants import MUTANTS as GROUP_MUTANTS
+from quorate.simulation.campaigns.life.mutants import BUGS as LIFE_BUGS
+from quorate.simulation.campaigns.random_faults import mutants_arbitration, mutants_promises  # they register their own
+from quorate.simulation.campaigns.random_faults.mutants import MUTANTS
+from quorate.simulation.campaigns.watching.mutants import BUGS as SERVICES_BUGS
+from tests import REPO_ROOT
+
+PAGES = ("docs/rules.md", "docs/scenarios.md", "docs/SECURITY.md", "docs/extending.md")
+PATH = re.compile(r"`((?:src|tests|docs|agents|demo|bench)/[\w./-]+)(?:::(\w+))?`")
+BUG = re.compile(r"`([a-z]+(?:-[a-z]+)+)`")
+
+
+@cache
+def functions(file: Path) -> set[str]:
+    """Their names, of whatever is defined there."""
+    tree = ast.parse(file.read_text())
+    return {node.name for node in ast.walk(tree) if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)}
+
+
+@pytest.mark.parametrize("page", PAGES)
+def test_what_is_named_exists(page: str):
+    missing = []
+    for path, test in PATH.findall((REPO_ROOT / page).read_text()):
+        file = REPO_ROOT / path
+        if not file.exists():
+            missing.append(path)
+        elif test and test not in functions(file):
+            missing.append(f"{path}::{test}")
+    assert not missing
+
+
+def test_planted_bugs_exist_and_each_is_named():
+    assert mutants_arbitration.thinks_for_ever.__name__.replace("_", "-") in MUTANTS
+    assert mutants_promises.wait_too_short.__name__.replace("_", "-") in MUTANTS
+    known = set(MUTANTS) | set(BUGS) | set(LIFE_BUGS) | set(SERVICES_BUGS) | {mutant.name for mutant in GROUP_MUTANTS}
+    rows = [line for line in (REPO_ROOT / "docs/rules.md").read_text().splitlines() if line.startswith("|")]
+    named = {bug for row in rows for bug in BUG.findall(row.rsplit("|", 2)[1])}
+    assert named <= known, named - known
+    assert {*BUGS, *SERVICES_BUGS} <= named, {*BUGS, *SERVICES_BUGS} - named
+    # these guard no row of their own
+    assert set(MUTANTS) - named <= {"everybody-is-dc", "fence-without-right"}
+
+
+def test_every_scenario_has_a_row():
+    text = (REPO_ROOT / "docs/scenarios.md").read_text()
+    groups = {"M": 7, "C": 3, "R": 12, "S": 13, "D": 5, "X": 4}
+    for letter, count in groups.items():
+        for number in range(1, count + 1):
+            assert re.search(rf"^\| {letter}{number} ", text, re.MULTILINE), f"{letter}{number}"

@@ -1,0 +1,154 @@
+"""The product has one way for each of these jobs (docs/ARCHITECTURE.md): who takes another is found here, or is listed with a reason."""
+
+from __future__ import annotations
+
+import ast
+import functools
+import re
+from dataclasses import dataclass
+
+import pytest
+
+from tests import REPO_ROOT
+
+SOURCE = REPO_ROOT / "src/quorate"
+LEFT_OUT = (
+    "core",
+    "model",
+    "simulation",
+    "lab",
+)  # the first three touch no file or socket; the last makes machines for tests
+NAMES = re.compile(
+    r"\.(replace|rename|link|move|fsync|fdatasync|readexactly|to_bytes|decode_answer|AnswerGiven|AnswerQuery)\("
+)
+
+
+@dataclass(frozen=True)
+class Job:
+    """`sign`: of a call, as `calls` writes it. `example`: a second way. `files`: those that may show the sign, and why."""
+
+    way: str
+    sign: str
+    example: str
+    files: dict[str, str]
+
+
+JOBS = {
+    "rename": Job(
+        "quorate.base.atomic_file",
+        r"(os\.(replace|rename|link)|shutil\.move)/\d|.*\.(replace|rename)/1",
+        "new.replace(run / NAME)",
+        {
+            "base/atomic_file.py": "the way",
+            "console/actions/changes.py": "keeps the new file open, to append to it without root's rights",
+            "host/services/keeper_program.py": "runs apart, with the standard library alone",
+            "host/run_reserve.py": "renames a spare file when there is no room for a new one",
+            "tools/server.py": "a socket",
+            **dict.fromkeys(
+                (
+                    "host/engine/corosync_process.py",
+                    "host/manager/storage.py",
+                    "host/remote/container.py",
+                    "host/update/packages.py",
+                    "arbiter_servers/witness/record.py",
+                    "store/files.py",
+                    "cli/leave.py",
+                    "cli/join.py",
+                    "tools/migration/steps.py",
+                    "cli/store.py",
+                ),
+                "gives another name to what was there before",
+            ),
+        },
+    ),
+    "flush": Job(
+        "quorate.base.atomic_file",
+        r"os\.(fsync|fdatasync)/1",
+        "os.fsync(file.fileno())",
+        {
+            "base/atomic_file.py": "the way",
+            "tools/backends/offline.py": "writes a user's CIB_file in place, so that it keeps its owner and its links",
+            **dict.fromkeys(
+                (
+                    "host/alerts/journal.py",
+                    "host/manager/recorder.py",
+                    "host/manager/storage.py",
+                    "arbiter_servers/witness/record.py",
+                    "store/files.py",
+                ),
+                "a journal, which grows at its end",
+            ),
+        },
+    ),
+    "frame": Job(
+        "quorate.base.frames",
+        r".*\.readexactly/1|len\(.*\)\.to_bytes/\d",
+        'connection.sendall(len(data).to_bytes(4, "big") + data)',
+        {
+            "base/frames.py": "the way",
+            "peer_requests/visitors/console_socket.py": "decides by `frames.read_length` whether to read on",
+            "host/remote/link.py": "the greeting before the frames has a fixed length",
+            "tools/enrolment/talk.py": "the greeting before the frames has a fixed length",
+            "tools/server.py": "speaks to scripts/quorate-command, which imports nothing of quorate; a letter stands before each length",
+        },
+    ),
+    "ask": Job(
+        "quorate.host.manager_client or quorate.tools.client",
+        r"protocol\.decode_answer/1",
+        "protocol.decode_answer(data)",
+        {
+            "host/manager_client.py": "the way",
+            "tools/client.py": "the way",
+            "console/live/connection.py": "asks the courier, for many visitors at once on one connection",
+            "peer_requests/visitors/console_socket.py": "reads some of the answers that `manager_client` passes on",
+            "host/alerts/receiver.py": "loads the decoder before it gives up its rights",
+            "store/facts.py": "asks on the connection of its subscription, so that answers and news come in one order",
+        },
+    ),
+    "answer": Job(
+        "respond in quorate.host.alerts.answering",
+        r"protocol\.Answer(Given|Query)/\d",
+        "protocol.AnswerGiven(serial=1, token=token)",
+        {"host/alerts/answering.py": "the way", "cli/answer.py": "`quorate answer`, without HTTP"},
+    ),
+}
+
+
+def calls(source: str) -> set[str]:
+    """The calls of methods and of modules' functions, each with the number of its arguments: `os.fsync/1`. None in a file without
+    one of `NAMES`: to parse all files would take seconds."""
+    if not NAMES.search(source):
+        return set()
+    found = (
+        node
+        for node in ast.walk(ast.parse(source))
+        if isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute)
+    )
+    return {
+        f"{ast.unparse(call.func)}/{len(call.args) + len(call.keywords)}"
+        for call in found
+        if call.args or call.keywords
+    }
+
+
+@functools.cache
+def calls_by_file() -> dict[str, set[str]]:
+    names = (path.relative_to(SOURCE) for path in SOURCE.rglob("*.py"))
+    return {str(name): calls((SOURCE / name).read_text()) for name in names if name.parts[0] not in LEFT_OUT}
+
+
+def is_shown(job: Job, found: set[str]) -> bool:
+    return any(re.fullmatch(job.sign, call) for call in found)
+
+
+@pytest.mark.parametrize("name", JOBS)
+def test_nobody_does_it_in_another_way(name: str) -> None:
+    job = JOBS[name]
+    found = {file for file, made in calls_by_file().items() if is_shown(job, made)}
+    assert found - job.files.keys() == set(), f"use {job.way}"
+    assert job.files.keys() - found == set(), "these need no exception"
+
+
+@pytest.mark.parametrize("name", JOBS)
+def test_a_second_way_would_be_found(name: str) -> None:
+    assert is_shown(JOBS[name], calls(JOBS[name].example))

@@ -1,0 +1,57 @@
+"""The unit file for systemd: what must be in it, and, where systemd is installed, that systemd can read it."""
+
+from __future__ import annotations
+
+import configparser
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests import REPO_ROOT
+from tests.waiting import PATIENCE_SECONDS
+
+UNIT = REPO_ROOT / "systemd" / "quorate.service"
+
+
+def test_services_outlive_the_manager() -> None:
+    """The default would end every service that an agent started with the unit's own processes."""
+    unit = configparser.ConfigParser(strict=False, interpolation=None)
+    unit.optionxform = str  # type: ignore[assignment,method-assign]
+    unit.read(UNIT)
+    service = unit["Service"]
+    assert (service["KillMode"], service["SendSIGKILL"], service["Restart"]) == ("process", "no", "no")
+    assert service["ExecStart"] == "/usr/sbin/quorate run"
+
+
+def test_the_storage_below_the_services_outlives_them() -> None:
+    """At shutdown systemd ends units in the reverse order: without iscsid no agent can log out, and a stop that fails ends in fencing."""
+    later = [line.partition("=")[2].split() for line in UNIT.read_text().splitlines() if line.startswith("After=")]
+    names = {name for given in later for name in given}
+    assert {"iscsid.service", "open-iscsi.service"} <= names
+    assert "drbd.service" not in names  # it waits for the other node at boot, and that one may be dead
+
+
+@pytest.mark.parametrize("name", ["quorate", "quorate-remote"])
+def test_what_agents_need_outlives_the_services(name: str) -> None:
+    """The distribution's agents for virtual machines and LVM, and administrators, name it in drop-ins of this target, as for Pacemaker."""
+    lines = (UNIT.parent / f"{name}.service").read_text().splitlines()
+    assert {"Wants=resource-agents-deps.target", "After=resource-agents-deps.target"} <= set(lines)
+
+
+@pytest.mark.parametrize("name", ["quorate", "quorate-remote"])
+def test_no_controller_is_switched_on(name: str) -> None:
+    """`Delegate=yes` would do it. Where the kernel has CONFIG_RT_GROUP_SCHED, the engine then gets no real-time priority."""
+    lines = (UNIT.parent / f"{name}.service").read_text().splitlines()
+    assert [line for line in lines if line.startswith("Delegate")] == ["Delegate="]
+
+
+@pytest.mark.skipif(shutil.which("systemd-analyze") is None, reason="systemd-analyze is not installed")
+def test_systemd_finds_no_fault_in_the_unit(tmp_path: Path) -> None:
+    copy = tmp_path / UNIT.name
+    copy.write_text(UNIT.read_text().replace("=/usr/sbin/quorate", f"={sys.executable}"))
+    command = ["systemd-analyze", "verify", "--man=no", str(copy)]
+    done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=PATIENCE_SECONDS)
+    assert [line for line in done.stderr.splitlines() if "quorate.service" in line] == []

@@ -1,0 +1,251 @@
+"""Where the facts come from, what could not be looked at, what is printed, and how the command ends."""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+from quorate.core.doctor import Card, MachineProblem
+from quorate.host import last_exit
+from quorate.host.manager.storage import Storage
+from quorate.model import entries
+from quorate.model.entries import Position
+from quorate.model.sentences import say
+from quorate.model.settings import Settings
+from quorate.tools import invocation
+from quorate.tools.doctor import gathering, machine
+from quorate.tools.doctor.stored import read_configuration
+from quorate.tools.installation import accounts
+from tests import REPO_ROOT
+from tests.unit.core.doctor.clusters import POWER, SETTINGS, WEB, pair_cib
+
+Run = Callable[..., tuple[int, str, str]]
+
+
+@pytest.fixture
+def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Settings of a node that can run on this machine."""
+    places = "".join(f'{name} = "{tmp_path / name}"\n' for name in ("key_file", "state_dir", "run_dir"))
+    text = (
+        SETTINGS.replace('node = "n1"\n', f'node = "n1"\n{places}', 1)
+        .replace("10.0.0.", "127.0.0.")
+        .replace("10.0.1.", "127.0.1.")
+    )
+    (tmp_path / "quorate.toml").write_text(text)
+    monkeypatch.setenv("QUORATE_CONFIG", str(tmp_path / "quorate.toml"))
+    monkeypatch.delenv("QUORATE_RUN", raising=False)
+    monkeypatch.setattr(os, "uname", lambda: type("Name", (), {"nodename": "n1"}))
+    monkeypatch.setattr(accounts, "missing", lambda: [])  # whoever this machine has
+    monkeypatch.setattr(gathering, "own_cards", dict)
+    monkeypatch.setattr(gathering, "problem_of_room", lambda *_: None)
+    monkeypatch.setattr(gathering.machine, "cgroup_problems", lambda: ())
+    return tmp_path
+
+
+@pytest.fixture
+def quorate(capsys: pytest.CaptureFixture[str]) -> Run:
+    from quorate.cli import main as command
+
+    def run(*arguments: str) -> tuple[int, str, str]:
+        with pytest.raises(SystemExit) as caught:
+            command.main(arguments)
+        out, err = capsys.readouterr()
+        return int(caught.value.code or 0), out, err
+
+    return run
+
+
+def change(xml: bytes) -> bytes:
+    return entries.encode_change(
+        entries.Change(
+            request="r",
+            origin="n1",
+            client="test",
+            user="root",
+            kind="modify",
+            section="resources",
+            xml=xml,
+            allow_create=True,
+        )
+    )
+
+
+def test_a_stored_configuration_is_read_with_its_journal_and_nothing_is_changed(tmp_path: Path) -> None:
+    assert read_configuration(tmp_path / "cib") is None
+    storage = Storage(tmp_path / "cib")
+    storage.load()
+    storage.save_state(3, Position(3, 7), pair_cib(POWER).serialize())
+    storage.append([(Position(3, 8), change(f"<resources>{WEB}</resources>".encode()))])
+    storage.close()
+    files = {path: path.read_bytes() for path in (tmp_path / "cib").iterdir()}
+    found = read_configuration(tmp_path / "cib")
+    assert found is not None and found.find_id("power") is not None and found.find_id("web") is not None
+    assert files == {path: path.read_bytes() for path in (tmp_path / "cib").iterdir()}
+
+
+def test_a_damaged_generation_is_passed_over(tmp_path: Path) -> None:
+    storage = Storage(tmp_path)
+    storage.load()
+    storage.save_state(3, Position(3, 7), pair_cib(POWER).serialize())
+    storage.save_state(3, Position(3, 8), pair_cib(POWER, WEB).serialize())
+    storage.close()
+    newest = max(tmp_path.glob("cib-*.xml"), key=lambda path: int(path.stem[4:]))
+    newest.write_bytes(newest.read_bytes()[:100])
+    found = read_configuration(tmp_path)
+    assert found is not None and found.find_id("web") is None
+
+
+def test_a_newcomer_is_led_from_step_to_step(home: Path, quorate: Run) -> None:
+    code, out, _ = quorate("doctor")
+    assert code == 2 and "CANNOT RUN  cannot-run" in out and "quorate keygen" in out
+    assert "Next: mend what keeps this node from running" in out
+    assert quorate("keygen")[0] == 0
+    code, out, _ = quorate("doctor")
+    assert code == 2 and "UNSAFE  no-fencing" in out and "Next: start every node" in out
+    assert "crm configure primitive fence-n2 " in out and out.rstrip().endswith("NOT SAFE: 1 thing is unsafe")
+
+
+def test_commands_are_printed_as_they_are_typed(home: Path, quorate: Run) -> None:
+    """Not split at a semicolon, not broken at the end of a line, not written large as a sentence begins."""
+    quorate("keygen")
+    (home / "quorate.toml").chmod(0o666)
+    _, out, _ = quorate("doctor")
+    assert (
+        f"To do: Let only root write there:\n    chown root {home}/quorate.toml\n    chmod go-w {home}/quorate.toml\n"
+        in out
+    )
+    _, out, _ = quorate("check")
+    assert f"run as root: chown root {home}/quorate.toml; chmod go-w {home}/quorate.toml\n" in out
+
+
+def test_a_given_configuration_is_judged(home: Path, quorate: Run) -> None:
+    assert quorate("keygen")[0] == 0
+    (home / "good.xml").write_bytes(pair_cib(POWER, WEB).serialize())
+    (home / "bad.xml").write_bytes(b"<cib>")
+    code, out, _ = quorate("doctor", "--cib", str(home / "good.xml"))
+    assert code == 1 and "fencing-untested" in out and "stonith_admin --reboot n1" in out
+    accepted = '\n[doctor.accepted]\nfencing-untested = "no time yet"\n'
+    with open(home / "quorate.toml", "a") as file:
+        file.write(accepted)
+    code, out, _ = quorate("doctor", "--cib", str(home / "good.xml"))
+    assert code == 0 and "accepted  fencing-untested" in out and "no time yet" in out
+    assert quorate("doctor", "--brief", "--cib", str(home / "good.xml"))[:2] == (0, "SOUND: 1 accepted\n")
+    code, out, err = quorate("doctor", "--cib", str(home / "bad.xml"))
+    assert code == 3 and "bad.xml" in err and out.startswith("UNKNOWN")
+    assert quorate("doctor", "--cib", str(home / "none.xml"))[0] == 3
+
+
+def test_what_is_too_large_for_a_cluster_is_not_read(home: Path, quorate: Run, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(invocation, "INPUT_BYTES_MAX", 100)
+    (home / "good.xml").write_bytes(pair_cib(POWER, WEB).serialize())
+    code, _, err = quorate("doctor", "--cib", str(home / "good.xml"))
+    assert code == 3 and err == f"error: {home / 'good.xml'} is larger than 0 MiB\n"
+
+
+def test_json_has_what_a_program_needs(home: Path, quorate: Run) -> None:
+    quorate("keygen")
+    code, out, _ = quorate("doctor", "--json")
+    told = json.loads(out)
+    assert (code, told["exit_code"], told["running"]) == (2, 2, False)
+    assert [(each["code"], each["severity"]) for each in told["findings"]] == [("no-fencing", "unsafe")]
+
+
+def test_settings_that_cannot_be_read_are_no_verdict(home: Path, quorate: Run) -> None:
+    (home / "quorate.toml").write_text("cluster = ")
+    code, out, err = quorate("doctor")
+    assert code == 3 and out.startswith("UNKNOWN") and "line 1" in err
+
+
+def test_what_may_not_be_read_is_named_and_nothing_follows_from_it(
+    home: Path, quorate: Run, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    quorate("keygen")
+
+    def refused(directory: Path) -> None:
+        raise PermissionError(13, "Permission denied")
+
+    monkeypatch.setattr(gathering, "read_configuration", refused)
+    code, out, _ = quorate("doctor")
+    assert code == 3 and "no-fencing" not in out and "not seen  the stored configuration" in out
+
+
+def test_every_finding_is_in_the_list_and_on_the_page(quorate: Run) -> None:
+    code, out, _ = quorate("doctor", "--codes")
+    page = (REPO_ROOT / "docs" / "doctor.md").read_text()
+    assert code == 0
+    for line in out.splitlines():
+        name, _, meaning = line.partition("  ")
+        assert f"| `{name}` | {meaning.strip()} |" in page
+
+
+def test_a_node_answers_the_doctor_on_another(home: Path) -> None:
+    told = gathering.examined(home / "quorate.toml")
+    assert told.digest == Settings.parse((home / "quorate.toml").read_text(), "f").digest()
+    assert [problem.fatal for problem in told.problems] == [True]  # no key file yet
+    (home / "quorate.toml").write_text("cluster = 7\n")
+    changed = gathering.examined(home / "quorate.toml")
+    assert changed.digest == "" and changed.problems and all(problem.fatal for problem in changed.problems)
+
+
+def test_the_card_below_a_vlan_is_found() -> None:
+    def interface(name: str, address: str, kind: str = "", below: str = "") -> dict[str, object]:
+        link = {"link": below} if below else {}
+        return {
+            "ifname": name,
+            "linkinfo": {"info_kind": kind},
+            "addr_info": [{"local": address, "prefixlen": 24}],
+            **link,
+        }
+
+    found = machine.parse_cards(
+        [
+            interface("eth0", "10.0.0.1"),
+            interface("eth0.7", "10.0.7.1", "vlan", "eth0"),
+            interface("bond0", "10.0.8.1", "bond"),
+            interface("bond0.9", "10.0.9.1", "vlan", "bond0"),
+            interface("veth1", "10.0.5.1", "veth", "veth0"),
+        ]
+    )
+    assert found["10.0.7.1"] == Card(interface="eth0.7", network="10.0.7.0/24", carrier="eth0")
+    assert (found["10.0.9.1"].carrier, found["10.0.5.1"].carrier) == ("", "veth1")
+
+
+def test_what_only_root_may_see_is_no_fault_of_the_node(
+    home: Path, quorate: Run, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Monitoring runs as somebody else: that is unknown, not unsafe."""
+    quorate("keygen")
+    refused = MachineProblem(
+        fatal=True, place="/etc/quorate/authkey", said=say("keys.unread", error="Permission denied"), is_refused=True
+    )
+    monkeypatch.setattr(gathering, "examine_machine", lambda settings: [refused])
+    (home / "good.xml").write_bytes(pair_cib(POWER, WEB).serialize())
+    monkeypatch.setattr(os, "geteuid", lambda: 0)
+    assert quorate("doctor", "--cib", str(home / "good.xml"))[0] == 2
+    monkeypatch.setattr(os, "geteuid", lambda: 1000)
+    code, out, _ = quorate("doctor", "--cib", str(home / "good.xml"))
+    assert code == 3 and "cannot-run" not in out and "not seen  /etc/quorate/authkey" in out
+
+
+def test_the_doctor_says_why_the_last_start_has_failed(home: Path, quorate: Run) -> None:
+    quorate("keygen")
+    (home / "run_dir").mkdir()
+    last_exit.record(home / "run_dir", "link net0: 127.0.0.1 port 5405 is in use by another program")
+    assert "is in use by another program" in " ".join(quorate("doctor")[1].split())
+    last_exit.clear(home / "run_dir")
+    assert "last-start" not in quorate("doctor", "--json")[1]
+
+
+def test_a_missing_address_is_fatal_for_the_doctor_only_if_no_link_is_left(home: Path, quorate: Run) -> None:
+    quorate("keygen")
+    config = home / "quorate.toml"
+    config.write_text(config.read_text().replace("127.0.1.", "192.0.2."))
+    out = quorate("doctor", "--json")[1]
+    assert "192.0.2.1 is not an address of this machine" in out and "cannot-run" not in out
+    assert quorate("check")[0] == 78, "a typo in one address is still found"
+    config.write_text(config.read_text().replace("127.0.0.", "198.51.100."))
+    assert "cannot-run" in quorate("doctor", "--json")[1]

@@ -1,0 +1,138 @@
+"""`quorate explain` without a name: how all resources stand, what is wrong first."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+from lxml import etree
+
+from quorate.cli import explain_resource
+from quorate.core.scheduler import schedule
+from quorate.core.scheduler.outcome import primitives
+from quorate.tools.explain import causes
+from quorate.tools.explain.overview import overview
+from tests.build import meta, primitive
+from tests.unit.core.doctor.states import NOW, cluster, up
+from tests.unit.core.doctor.test_verdict import MATRIX, ONE
+
+from .test_explain import scenario
+from .test_explain_way_out import failed, histories
+
+
+def said(name: str) -> list[str]:
+    state, more, _ = MATRIX[name]
+    return overview(state.cib.root, NOW, state.reply(**more), False).splitlines()
+
+
+@pytest.mark.parametrize(
+    ("name", "lines"),
+    [
+        (
+            "all is well",
+            ["All is well: 1 service runs, 3 nodes are online", "", "web    runs on n1", "power  runs on n1"],
+        ),
+        (
+            "the server of a group starts nowhere",
+            [
+                "web is down: server does not run on any node. Start failed on n1, n2 and n3: exit code 1",
+                "    quorate explain server",
+                "",
+                "web    has failed: server_start_0 failed on n3: rc=1",
+                "power  runs on n1",
+            ],
+        ),
+        (
+            "constraints keep it from every node",
+            [
+                "app is down. These constraints keep it away from every node: no-n1, no-n2 and no-n3",
+                "    quorate explain app",
+                "",
+                "app    does not run: constraints keep app from every node that is available: no-n1, no-n2, no-n3",
+                "power  runs on n1",
+            ],
+        ),
+        (
+            "a node is lost with its services",
+            [
+                "n2 is lost, and the fencing fails. Nobody knows whether web still runs there, so it is "
+                "not started elsewhere. This began 1 "
+                "minute ago. Its fencing fails (no answer). Ask the device now: `stonith_admin --query "
+                "power`. When the device works again, the "
+                "cluster fences the node by itself. Only if the machine n2 itself is certainly off: stonith_admin --confirm n2",
+                "n2 is away. If one more node is lost, the cluster has no quorum and stops all services",
+                "",
+                "web    was on n2, which is lost",
+                "power  runs on n1",
+            ],
+        ),
+        (
+            "nothing is configured",
+            [
+                "No services are configured yet. Configure a fence device first: without one, none would start",
+                "    quorate doctor",
+                "",
+                "No resource is configured.",
+            ],
+        ),
+    ],
+)
+def test_what_matters_most_comes_first(name: str, lines: list[str]) -> None:
+    told = said(name)
+    assert [line for line in told if not line.startswith("`quorate explain NAME`")] == lines
+
+
+def test_a_node_that_is_here_and_rests_is_the_cause_and_not_one_that_is_away() -> None:
+    state = cluster(up("power"), standby=(2, 3), away={1: "down"}, **ONE)
+    assert (
+        "app    does not run: node n2 is in standby (standby)"
+        in overview(state.cib.root, NOW, None, False).splitlines()
+    )
+
+
+def test_who_may_not_read_the_status_is_told_so_and_nothing_else() -> None:
+    state = cluster(up("power"), **ONE)
+    root = state.cib.root
+    root.remove(next(root.iterchildren("status")))
+    (line,) = overview(root, NOW, state.reply(), False).splitlines()
+    assert line.startswith("You may not see the state of the nodes")
+
+
+@pytest.mark.parametrize("name", MATRIX)
+def test_whatever_does_not_run_has_a_cause(name: str) -> None:
+    state, _, _ = MATRIX[name]
+    done = schedule(state.cib.root, NOW, explained=True)
+    assert done.working_set is not None
+    for rsc in done.working_set.resources:
+        for view in (causes.explain(done, part) for part in primitives(rsc)):
+            assert view.node is not None or causes.main_cause(view) is not None, view.resource
+
+
+def test_the_overview_of_a_file_says_where_each_resource_runs_and_why_not(tmp_path: Path) -> None:
+    root = scenario(
+        primitive("a") + primitive("b") + primitive("c") + primitive("d", meta("d", target_role="Stopped")),
+        status={1: histories(1, a=("start", 0, 0), b=("stop", 1, 0)), 2: failed(2, "a", "c")},
+    )
+    file = tmp_path / "cib.xml"
+    file.write_bytes(etree.tostring(root))
+    told = CliRunner().invoke(explain_resource.explain, ["-x", str(file)])
+    assert told.output.splitlines() == [
+        "c  has failed: c_start_0 failed on n2: rc=1 it says why",
+        "b  is blocked on n1: b_stop_0 failed on n1: rc=1 it says why",
+        "a  runs on n1; it has failed on n2",
+        "d  is stopped on purpose",
+        "`quorate explain NAME` says more of one, and what would change it.",
+    ]
+    values = json.loads(CliRunner().invoke(explain_resource.explain, ["--json", "-x", str(file)]).output)
+    assert values["points"] == [] and [each["resource"] for each in values["resources"]] == ["c", "b", "a", "d"]
+    assert values["resources"][2] == {
+        "resource": "a",
+        "state": "running",
+        "serves": True,
+        "nodes": ["n1"],
+        "cause": "",
+        "failed_on": ["n2"],
+    }
+    assert CliRunner().invoke(explain_resource.explain, ["-N", "n1", "-x", str(file)]).exit_code == 2

@@ -1,0 +1,122 @@
+"""A service that was found running on two nodes is told wherever people look, until somebody has cleaned up."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from quorate.console.reading.incidents import cases, timeline
+from quorate.console.reading.look import look
+from quorate.core.controller.requests import forgotten
+from quorate.core.doctor import Running, Severity, examine
+from quorate.model import entries
+from quorate.model.cib import Cib
+from quorate.model.cib.copies import copies, found_twice
+from quorate.model.words import in_words
+from quorate.model.zones import UTC, LocalTime
+from tests.unit.core.controller.rig import ControllerRig, cib_with
+from tests.unit.core.doctor.clusters import facts
+from tests.unit.core.doctor.states import APP, AT, NOW, PING, POWER, State, cluster, history, ran, up
+
+ENDED = {2: {"#found-twice-app": f"{AT} n1 n2"}}
+
+
+def after() -> State:
+    """Both were stopped, and one was started."""
+    here, there = history("app", ran("app", "start", at=AT + 5)), history("app", ran("app", "stop", at=AT + 3))
+    return cluster(up("power") + here, there, resources=APP + POWER, attributes=ENDED)
+
+
+def probe(resource: str = "app", rc: int = 0, key: str = "1:1:7:u") -> entries.ActionResult:
+    return entries.ActionResult(
+        key=key,
+        node="n2",
+        executor="n2",
+        resource=resource,
+        agent_class="ocf",
+        provider="p",
+        agent="a",
+        operation="monitor",
+        interval_ms=0,
+        rc=rc,
+        status=0,
+        call_id=7,
+        reason="",
+    )
+
+
+@pytest.mark.parametrize(
+    ("here", "found", "is_told"),
+    [
+        (up("app"), probe(), True),
+        (history("app", ran("app", "start"), ran("app", "monitor", interval_ms=9000, at=AT + 1)), probe(rc=8), True),
+        (history("app", ran("app", "start"), ran("app", "stop", at=AT + 1)), probe(), False),
+        (history("app", ran("app", "monitor", 193, status=-1)), probe(), False),
+        (up("app"), probe(rc=7), False),
+        (up("app"), probe(key="1:1:0:u"), False),
+        (up("ping"), probe("ping"), False),
+        ("", probe(), False),
+    ],
+)
+def test_a_probe_shows_it_when_the_service_answers_elsewhere(
+    here: str, found: entries.ActionResult, is_told: bool
+) -> None:
+    cib = cluster(here, resources=APP + PING + POWER).cib
+    assert (found_twice(cib, found, ("n1", "n2"), AT) is not None) is is_told
+    assert found_twice(cib, found, ("n2",), AT) is None, "n1 is lost"
+
+
+def test_the_dc_writes_it_down_until_somebody_cleans_up() -> None:
+    rig = ControllerRig(cib_with(resources=APP))
+    rig.all_online()
+    for node, key in (("n1", "1:1:7:u"), ("n2", "2:1:7:u")):
+        rig.foreign(replace(probe(key=key), node=node, executor=node))
+    (found,) = copies(rig.state.cib.root)
+    assert (found.resource, found.nodes, found.holders) == ("app", ("n1", "n2"), ("n1", "n2"))
+    for cleared in (
+        entries.HistoryCleared(request="r1", node=None, resource="other"),
+        entries.HistoryCleared(
+            request="r2", node=None, resource=None, fences=True
+        ),  # stonith_admin --history --cleanup
+        entries.HistoryCleared(request="", node=None, resource="app", failures_only=True),
+        forgotten(probe()),
+    ):
+        rig.foreign(cleared)
+        assert copies(rig.state.cib.root) == (found,)
+    rig.foreign(entries.HistoryCleared(request="r3", node=None, resource="app"))
+    assert copies(rig.state.cib.root) == ()
+
+
+def test_it_outlives_the_restart_of_one_node() -> None:
+    """A node loses its transient attributes then. What an earlier version wrote on one node alone counts too."""
+    one = cluster("", "", resources=APP, attributes=ENDED)
+    both = cluster("", "", resources=APP, attributes={1: {"#found-twice-app": f"{AT + 9} n1 n2"}, **ENDED})
+    assert [(each.at, each.holders) for state in (one, both) for each in copies(state.cib.root)] == [
+        (AT, ("n2",)),
+        (AT + 9, ("n1", "n2")),
+    ]
+
+
+def test_the_doctor_asks_for_a_look_at_the_data() -> None:
+    def told(state: State) -> list[tuple[str, Severity]]:
+        known = facts(configuration=state.cib, running=Running(status=state.reply()), now=NOW)
+        found = [each for each in examine(known).findings if each.code == "service-twice"]
+        return [(in_words(each.what), each.severity) for each in found]
+
+    assert told(after()) == [("app was found running on n1 and n2 at once: its data may be damaged", Severity.WARNING)]
+    ((still, severity),) = told(cluster(up("power", "app"), up("app"), resources=APP + POWER, attributes=ENDED))
+    assert "app runs on n1 and n2 at once" in still and severity is Severity.UNSAFE, "once is enough"
+
+
+def test_the_console_has_an_incident() -> None:
+    seen = look(after().reply(), LocalTime(NOW, UTC))
+    (case,) = cases(seen, ())
+    assert case.incident.text.text == "app was found running on n1 and n2 at once: its data may be damaged"
+    assert case.incident.nodes == ("n1", "n2") and case.incident.ended_at == AT + 5
+    assert [mark.kind for mark in timeline(seen, case).marks] == ["failure", "stop", "start"]
+
+
+def test_an_attribute_that_somebody_has_typed_breaks_nothing() -> None:
+    for value in ("", "soon n1 n2", "7"):
+        cib = Cib.parse(after().cib.serialize().replace(f"{AT} n1 n2".encode(), value.encode()))
+        assert len(copies(cib.root)) == (value == "7")

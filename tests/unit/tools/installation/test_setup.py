@@ -1,0 +1,261 @@
+"""`quorate setup` on the image of a machine: what it links, leaves alone and takes away."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from quorate.cli import setup as command
+from quorate.tools.failure import Exit
+from quorate.tools.installation import places
+from tests import REPO_ROOT
+
+PREFIX = Path("/opt/quorate")
+
+
+@pytest.fixture
+def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """With an installation in /opt/quorate."""
+    monkeypatch.setattr(command, "prefix", lambda: PREFIX)
+    files = {
+        "bin/quorate": 0o755,
+        "bin/crm_mon": 0o755,
+        "bin/python3": 0o755,
+        "share/man/man8/crm_mon.8": 0o644,
+        "share/bash-completion/completions/crm_mon": 0o644,
+        "share/zsh/site-functions/_crm_mon": 0o644,
+        "share/quorate/fence/fence_serial": 0o755,
+        "share/quorate/fence/fencing_agent.py": 0o644,
+        "share/quorate/needrestart/quorate.service": 0o755,
+        "share/dbus-1/system.d/quorate.conf": 0o644,
+        "share/quorate/ocf/resource.d/heartbeat/makeRAID": 0o755,
+        "share/quorate/ocf/resource.d/heartbeat/raid_set.py": 0o644,
+    }
+    for name, mode in files.items():
+        file = tmp_path / "opt/quorate" / name
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.touch(mode)
+    unit = tmp_path / "opt/quorate/lib/systemd/system/quorate.service"
+    unit.parent.mkdir(parents=True)
+    unit.write_text("[Service]\nExecStart=/usr/sbin/quorate run\n")
+    return tmp_path
+
+
+def setup(machine: Path, *words: str) -> str:
+    done = CliRunner().invoke(command.setup, [f"--root={machine}", *words], standalone_mode=False)
+    assert done.exception is None and done.return_value == 0, done.output
+    return done.output
+
+
+def placed(machine: Path) -> dict[str, str]:
+    """What lies outside of the installation: links with where they lead, files with their last line."""
+    found = {}
+    for directory, _, names in os.walk(machine):
+        for path in (Path(directory, name) for name in names):
+            place = "/" + str(path.relative_to(machine))
+            if not place.startswith(f"{PREFIX}/"):
+                found[place] = os.readlink(path) if path.is_symlink() else path.read_text().splitlines()[-1]
+    return found
+
+
+PLACED = {
+    "/usr/sbin/quorate": "/opt/quorate/bin/quorate",
+    "/usr/sbin/crm_mon": "/opt/quorate/bin/crm_mon",
+    "/usr/sbin/fence_serial": "/opt/quorate/share/quorate/fence/fence_serial",
+    "/usr/lib/ocf/resource.d/heartbeat/makeRAID": "/opt/quorate/share/quorate/ocf/resource.d/heartbeat/makeRAID",
+    "/usr/share/man/man8/crm_mon.8": "/opt/quorate/share/man/man8/crm_mon.8",
+    "/usr/share/bash-completion/completions/crm_mon": "/opt/quorate/share/bash-completion/completions/crm_mon",
+    "/usr/share/zsh/site-functions/_crm_mon": "/opt/quorate/share/zsh/site-functions/_crm_mon",
+    "/usr/share/dbus-1/system.d/quorate.conf": "/opt/quorate/share/dbus-1/system.d/quorate.conf",
+    "/etc/needrestart/restart.d/quorate.service": "/opt/quorate/share/quorate/needrestart/quorate.service",
+    "/etc/systemd/system/quorate.service": "ExecStart=/opt/quorate/bin/quorate run",
+    "/usr/lib/systemd/system/pacemaker.service": "/etc/systemd/system/quorate.service",
+}
+
+
+def test_all_is_put_in_place_once_and_taken_away(machine: Path) -> None:
+    assert "would make in /usr/sbin: quorate crm_mon fence_serial" in setup(machine, "--dry-run")
+    assert placed(machine) == {}
+    assert "made in /usr/sbin: quorate crm_mon fence_serial" in setup(machine)
+    assert placed(machine) == PLACED
+    assert setup(machine) == "everything of /opt/quorate is in place\n"
+    setup(machine, "--remove", "--dry-run")
+    assert placed(machine) == PLACED
+    setup(machine, "--remove")
+    assert placed(machine) == {}
+
+
+def test_rpm_names_the_package_that_has_a_file(
+    machine: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    for name in ("crm_mon", "quorate"):
+        (machine / "usr/sbin").mkdir(parents=True, exist_ok=True)
+        (machine / "usr/sbin" / name).touch()
+    rpm = machine / "tools/rpm"
+    rpm.parent.mkdir()
+    (machine / "var/lib/rpm").mkdir(parents=True)
+    answers = '*/crm_mon) echo pacemaker-cli ;; /*) echo "file $each is not owned by any package" ;;'
+    rpm.write_text(f"#!/bin/sh\nfor each; do case $each in {answers} esac; done\n")
+    rpm.chmod(0o755)
+    monkeypatch.setenv("PATH", f"{rpm.parent}:/usr/bin:/bin")
+    done = CliRunner().invoke(command.setup, [f"--root={machine}", "--quiet"], standalone_mode=False)
+    notes = [
+        line.partition(". They stay")[0]
+        for line in (done.output + capsys.readouterr().err).splitlines()
+        if "note:" in line
+    ]
+    assert sorted(notes) == ["note: another program has quorate", "note: the package pacemaker-cli has crm_mon"]
+
+
+def test_a_read_only_usr_is_told_before_anything_is_changed(
+    machine: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    (machine / "usr").mkdir()
+    monkeypatch.setattr(os, "statvfs", lambda _: type("Answer", (), {"f_flag": os.ST_RDONLY}))
+    done = CliRunner().invoke(command.setup, [f"--root={machine}"], standalone_mode=False)
+    assert done.return_value == Exit.ERROR
+    assert "/usr is read-only on this machine, and nothing was changed" in done.output + capsys.readouterr().err
+    assert list((machine / "usr").iterdir()) == [] and not (machine / "etc").exists()
+
+
+@pytest.mark.parametrize("words", [(), ("--dry-run",)], ids=["at work", "dry"])
+def test_an_image_without_the_program_is_refused(
+    machine: Path, words: tuple[str, ...], capsys: pytest.CaptureFixture[str]
+) -> None:
+    image = machine / "image"
+    image.mkdir()
+    assert command.setup.main([f"--root={image}", *words], standalone_mode=False) == Exit.ERROR
+    assert f"{image}/opt/quorate: quorate is not installed there" in capsys.readouterr().err
+    assert setup(image, "--remove") == "nothing to remove\n"
+
+
+@pytest.mark.parametrize(
+    ("groups", "line"),
+    [
+        ("root:x:0:\ndialout:x:20:\n", "SupplementaryGroups=dialout\n"),
+        ("root:x:0:\nuucp:x:14:\n", "SupplementaryGroups=uucp\n"),
+        ("root:x:0:\n", ""),
+        (None, "SupplementaryGroups=dialout\n"),
+    ],
+)
+def test_a_service_has_the_group_that_serial_lines_have_here(machine: Path, groups: str | None, line: str) -> None:
+    """systemd starts none whose group does not exist."""
+    unit = machine / "opt/quorate/lib/systemd/system/quorate-witness.service"
+    unit.write_text("[Service]\nSupplementaryGroups=dialout\nDevicePolicy=closed\n")
+    if groups is not None:
+        (machine / "etc").mkdir()
+        (machine / "etc/group").write_text(groups)
+    setup(machine)
+    assert (
+        (machine / "etc/systemd/system/quorate-witness.service")
+        .read_text()
+        .endswith(f"[Service]\n{line}DevicePolicy=closed\n")
+    )
+
+
+def test_what_others_have_is_theirs(machine: Path) -> None:
+    theirs = {"/usr/sbin/crm_mon": "Pacemaker's", "/etc/systemd/system/quorate.service": "by hand"}
+    for place, text in theirs.items():
+        (machine / place[1:]).parent.mkdir(parents=True)
+        (machine / place[1:]).write_text(text)
+    assert "crm_mon quorate.service. They stay as they are" in setup(machine, "--quiet")
+    assert placed(machine) == {**PLACED, **theirs}
+    setup(machine, "--remove")
+    assert placed(machine) == theirs
+
+
+def test_the_package_has_no_file_that_pacemakers_may_have(machine: Path) -> None:
+    """dpkg refuses a package with a file of another one. `quorate setup` links these where the name is free."""
+    remote = machine / "opt/quorate/share/quorate/ocf/resource.d/pacemaker/remote"
+    remote.parent.mkdir(parents=True)
+    remote.touch(0o755)
+    contested = {str(link.place) for link in places.links(PREFIX, machine) if link.is_contested}
+    assert {"/usr/sbin/crm_mon", "/usr/lib/ocf/resource.d/pacemaker/remote"} <= contested
+    assert not contested & {"/usr/sbin/quorate", "/usr/sbin/fence_serial"}
+
+
+def test_the_unit_of_a_package_is_not_hidden(machine: Path) -> None:
+    packaged = machine / "usr/lib/systemd/system/quorate.service"
+    packaged.parent.mkdir(parents=True)
+    packaged.write_text("the package's")
+    assert "has quorate.service. They stay as they are" in setup(machine)
+    assert "/etc/systemd/system/quorate.service" not in placed(machine)
+
+
+def test_a_link_to_a_former_installation_is_replaced(machine: Path) -> None:
+    (machine / "usr/sbin").mkdir(parents=True)
+    (machine / "usr/sbin/crm_mon").symlink_to("/opt/former/bin/crm_mon")
+    setup(machine)
+    assert placed(machine) == PLACED
+
+
+@pytest.mark.parametrize(("is_debian", "directory"), [(True, "/usr/lib/pacemaker"), (False, "/usr/libexec/pacemaker")])
+def test_programs_that_tools_call_in_the_directory_of_the_daemons_are_there(
+    machine: Path, is_debian: bool, directory: str
+) -> None:
+    (machine / "opt/quorate/bin/crm_attribute").touch(0o755)
+    if is_debian:
+        (machine / "etc").mkdir()
+        (machine / "etc/debian_version").write_text("12.0\n")
+    (machine / directory[1:]).mkdir(parents=True)
+    (machine / directory[1:] / "pacemaker-based").write_text("Pacemaker's")
+    assert "pacemaker-based. They stay as they are" in setup(machine, "--quiet")
+    found = {Path(place).name: end for place, end in placed(machine).items() if place.startswith(directory)}
+    assert found == {
+        "pacemaker-based": "Pacemaker's",
+        **dict.fromkeys(
+            ("pacemaker-controld", "pacemaker-fenced", "pacemaker-schedulerd"), "/opt/quorate/bin/crm_attribute"
+        ),
+    }
+
+
+def accounts(machine: Path) -> dict[str, list[str]]:
+    """Names with the other fields, of users and groups."""
+    lines = "".join((machine / "etc" / name).read_text() for name in ("passwd", "group")).splitlines()
+    return {fields[0]: fields[2:] for fields in (line.split(":") for line in lines)}
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can make users")
+def test_the_users_and_the_group_that_the_docs_name_are_made(machine: Path) -> None:
+    """On a machine that never had Pacemaker `usermod -a -G haclient USER` failed, and the receiver of answers stayed root."""
+    (machine / "etc").mkdir()
+    (machine / "etc/passwd").write_text("root:x:0:0::/root:/bin/sh\n")
+    (machine / "etc/group").write_text("root:x:0:\n")
+    assert "would make in /etc/group: haclient" in setup(machine, "--dry-run")
+    assert set(accounts(machine)) == {"root"}
+    setup(machine)
+    found = accounts(machine)
+    assert {"haclient", "hacluster", "quorate-console", "quorate-answers", "quorate-store"} <= set(found)
+    assert found["hacluster"][1] == found["haclient"][0] and found["hacluster"][3:] == [
+        "/var/lib/pacemaker",
+        "/usr/sbin/nologin",
+    ]
+    assert "made in /etc" not in setup(machine)
+    setup(machine, "--remove")
+    assert accounts(machine) == found
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can make users")
+def test_the_accounts_of_pacemakers_package_stay_as_they_are(machine: Path) -> None:
+    (machine / "etc").mkdir()
+    users = "root:x:0:0::/root:/bin/sh\nhacluster:x:112:118::/var/lib/pacemaker:/usr/sbin/nologin\n"
+    (machine / "etc/passwd").write_text(users)
+    (machine / "etc/group").write_text("root:x:0:\nhaclient:x:118:\n")
+    setup(machine)
+    assert (machine / "etc/passwd").read_text().startswith(users)
+    assert (machine / "etc/group").read_text().startswith("root:x:0:\nhaclient:x:118:\n")
+
+
+NEEDRESTART = REPO_ROOT / "packages/needrestart"
+
+
+@pytest.mark.parametrize("unit", sorted(each.name for each in (NEEDRESTART.parents[1] / "systemd").iterdir()))
+def test_needrestart_moves_no_service(unit: str) -> None:
+    """After an update of libc or OpenSSL it restarts each unit, unless there is a program of the unit's name."""
+    program = NEEDRESTART / unit
+    assert os.access(program, os.X_OK)
+    if unit in ("quorate.service", "quorate-remote.service"):
+        assert "systemctl restart" not in program.read_text()

@@ -1,0 +1,44 @@
+"""The DLM and what needs it is named by `quorate import`, and refused by a running cluster."""
+
+from __future__ import annotations
+
+import pytest
+
+from quorate.model.cib import parse_fragment, unsupported
+from quorate.model.words import in_words
+from tests.build import parameters, primitive
+from tests.unit.core.manager.rig import ManagerRig
+from tests.unit.core.manager.test_requests import change
+
+
+def resource(agent: str, **values: str) -> bytes:
+    return f"<resources>{primitive('it', parameters('p', **values), f'ocf:heartbeat:{agent}')}</resources>".encode()
+
+
+@pytest.mark.parametrize(
+    ("xml", "begins"),
+    [
+        (resource("controld"), "controld is not supported"),
+        (resource("o2cb"), "o2cb is not supported"),
+        (resource("lvmlockd"), "lvmlockd usually needs the DLM"),
+        (resource("Filesystem", fstype="gfs2"), "fstype=gfs2 usually"),
+        (resource("Filesystem", fstype="ocfs2"), "fstype=ocfs2 usually"),
+        (resource("LVM-activate", vg_access_mode="lvmlockd"), "vg_access_mode=lvmlockd usually"),
+        (resource("Raid1", force_clones="true"), "force_clones usually"),
+        (resource("Filesystem", fstype="gfs2", options="lockproto=lock_nolock"), ""),
+        (resource("Filesystem", fstype="xfs"), ""),
+        (resource("LVM-activate", vg_access_mode="system_id"), ""),
+    ],
+)
+def test_resources_that_need_the_dlm_are_named(xml: bytes, begins: str) -> None:
+    told = [in_words(said) for _, said in unsupported.dlm_resources(parse_fragment(xml))]
+    assert [text[: len(begins)] for text in told] == ([begins] if begins else [])
+
+
+def test_its_daemon_is_refused_unless_it_is_forced_or_there_already() -> None:
+    node = ManagerRig()
+    node.form()
+    answer = node.ask(change(1, resource("controld"), section="resources"))
+    assert answer.rc == 78 and "cannot have a lost node fenced" in answer.message and "rests" not in answer.message
+    assert node.ask(change(2, resource("controld"), section="resources", forced=True)).rc == 0
+    assert node.ask(change(3, resource("controld", args="-q0"), section="resources")).rc == 0

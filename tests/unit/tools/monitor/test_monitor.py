@@ -1,0 +1,484 @@
+"""What a status shows: sections, remarks, filters, words; on small CIBs and a manager of its own."""
+
+from __future__ import annotations
+
+import json
+import time
+from pathlib import Path
+
+import msgspec
+import pytest
+from lxml import etree
+
+from quorate.model.cib import parse_fragment
+from quorate.model.messages import protocol
+from quorate.tools import pacemaker_commands
+from quorate.tools.invocation import captured
+from quorate.tools.monitor import html, output_schema, text, words, xml
+from quorate.tools.monitor.options import ShownParts, choose
+from quorate.tools.monitor.status import build, name_key
+from quorate.tools.pacemaker_commands import crm_mon
+from tests.build import QUORATE, VALIDATED, cib_xml, nvpairs, primitive
+from tests.unit.tools.fake_manager import FakeManager
+
+NOW = 1_800_000_000
+
+
+def history(
+    rsc: str, task: str = "start", rc: int = 0, interval: int = 0, call: int = 5, target: int = 0, extra: str = ""
+) -> str:
+    return (
+        f'<lrm_rsc_op id="{rsc}_{task}_{interval}" operation_key="{rsc}_{task}_{interval}" operation="{task}" '
+        f'transition-key="1:1:{target}:u" transition-magic="0:{rc};1:1:{target}:u" call-id="{call}" rc-code="{rc}" '
+        f'op-status="0" interval="{interval}" last-rc-change="1799999000" exec-time="33" queue-time="0" {extra}/>'
+    )
+
+
+def lrm(node: str, *resources: tuple[str, str]) -> str:
+    """`resources`: name and its operations."""
+    entries = "".join(
+        f'<lrm_resource id="{n}" type="Dummy" class="ocf" provider="pacemaker">{ops}</lrm_resource>'
+        for n, ops in resources
+    )
+    return f'<lrm id="{node}"><lrm_resources>{entries}</lrm_resources></lrm>'
+
+
+def two_nodes(resources: str, *, states: str = "", constraints: str = "", options: str = "", nodes: str = "") -> bytes:
+    """They are node1 and node2, unless `nodes` names others. Fencing is off."""
+    nodes = nodes or '<node id="1" uname="node1"/><node id="2" uname="node2"/>'
+    options = nvpairs("f", {"stonith-enabled": "false"}) + options
+    header = {"crm_feature_set": "3.20.1"} | VALIDATED | QUORATE
+    return cib_xml(resources, constraints, options=options, nodes=nodes, status=states, header=header).encode()
+
+
+def state(number: int, content: str = "", *, online: bool = True) -> str:
+    up = (
+        'in_ccm="true" crmd="online" join="member" expected="member"'
+        if online
+        else 'in_ccm="false" crmd="offline" join="down" expected="down"'
+    )
+    return f'<node_state id="{number}" uname="node{number}" {up}>{content}</node_state>'
+
+
+def show(data: bytes, **shown: object) -> str:
+    chosen = ShownParts(**shown)  # type: ignore[arg-type]
+    return text.render(build(parse_fragment(data), NOW, shown=chosen))
+
+
+def test_a_failure_is_listed_with_its_reason() -> None:
+    failed = history("r1") + history("r1", "monitor", rc=1, interval=10_000, call=6, extra='exit-reason="it broke"')
+    out = show(two_nodes(primitive("r1"), states=state(1, lrm("1", ("r1", failed))) + state(2)))
+    assert "  * r1\t(ocf:pacemaker:Dummy):\t FAILED node1\n" in out
+    assert "Failed Resource Actions:\n  * r1 10s-interval monitor on node1 returned 'error' (it broke) at " in out
+    assert out.endswith(" after 33ms\n")
+
+
+def test_details_name_the_operation() -> None:
+    failed = history("r1") + history("r1", "monitor", rc=1, interval=10_000, call=6)
+    out = show(two_nodes(primitive("r1"), states=state(1, lrm("1", ("r1", failed))) + state(2)), detail=True)
+    assert "  * r1_monitor_10000 on node1 'error' (1): call=6, status='complete', last-rc-change='" in out
+    assert "  * Node node1 (1): online, feature set <3.15.1\n" in out
+
+
+def test_a_group_says_how_many_members_are_inactive() -> None:
+    group = f'<group id="g">{primitive("a")}{primitive("b")}{primitive("c")}</group>'
+    data = two_nodes(group, states=state(1, lrm("1", ("a", history("a")))) + state(2))
+    assert "  * Resource Group: g (2 members inactive):\n    * a\t(ocf:pacemaker:Dummy):\t Started node1\n" in show(
+        data
+    )
+    assert "    * c\t(ocf:pacemaker:Dummy):\t Stopped\n" in show(data, inactive=True)
+
+
+def test_a_bundle_names_each_remark_by_itself_and_leaves_disabled_to_its_replicas() -> None:
+    pairs = "".join(
+        f'<nvpair id="{n}" name="{n}" value="{v}"/>' for n, v in (("is-managed", "false"), ("target-role", "Stopped"))
+    )
+    bundle = (
+        f'<bundle id="b"><meta_attributes id="m">{pairs}</meta_attributes>'
+        '<podman image="i" replicas="2" replicas-per-host="2"/></bundle>'
+    )
+    assert "Container bundle set: b [i] (unique) (unmanaged):" in show(
+        two_nodes(bundle, states=state(1)), inactive=True
+    )
+
+
+@pytest.mark.parametrize(("schemas", "told"), [(None, "true"), ((8, 24), None), ((24, 28), "true")])
+def test_maintenance_stands_in_the_document_where_the_installed_schema_knows_it(
+    schemas: tuple[int, ...] | None, told: str | None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    place = tmp_path / "api"
+    if schemas is not None:
+        place.mkdir()
+        for version in schemas:
+            (place / f"resources-2.{version}.rng").touch()
+    monkeypatch.setattr(output_schema, "PLACE", str(place))
+    (tmp_path / "cib.xml").write_bytes(
+        two_nodes(
+            primitive("a") + f'<group id="g">{primitive("b")}</group>',
+            options='<nvpair id="o-m" name="maintenance-mode" value="true"/>',
+        )
+    )
+    call, out, _ = captured("crm_mon", "-1r", "--output-as=xml", environ={"CIB_file": str(tmp_path / "cib.xml")})
+    assert pacemaker_commands.execute(call) == 0
+    found = list(etree.fromstring(out.getvalue().encode()).find("resources").iter("resource", "group"))
+    assert [each.get("maintenance") for each in found] == [told] * 3
+
+
+@pytest.mark.parametrize(
+    ("newest", "has_removed", "has_fencing"),
+    [(None, False, False), (29, False, False), (41, True, False), (42, True, True)],
+)
+def test_what_later_schemas_demand_is_there_and_earlier_ones_are_spared(
+    newest: int | None, has_removed: bool, has_fencing: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """pcs refuses the whole document for one attribute too many or too few."""
+    if newest is not None:
+        (tmp_path / f"crm_mon-2.{newest}.rng").touch()
+        (tmp_path / "resources-2.4.rng").touch()
+        monkeypatch.setattr(output_schema, "PLACE", str(tmp_path))
+    (tmp_path / "cib.xml").write_bytes(two_nodes(primitive("a"), states=state(1, lrm("1", ("a", history("a"))))))
+    call, out, _ = captured("crm_mon", "-1ro", "--output-as=xml", environ={"CIB_file": str(tmp_path / "cib.xml")})
+    assert pacemaker_commands.execute(call) == 0
+    root = etree.fromstring(out.getvalue().encode())
+    for element in (root.find("resources/resource"), root.find("node_history//resource_history")):
+        assert element.get("removed") == ("false" if has_removed else None)
+        assert element.get("orphaned", element.get("orphan")) == "false"
+    options = root.find("summary/cluster_options")
+    assert (options.get("fencing-enabled") == options.get("stonith-enabled")) is has_fencing
+    assert (options.get("fencing-timeout-ms") == options.get("stonith-timeout-ms")) is has_fencing
+
+
+def test_where_a_clone_does_not_run_has_reasons() -> None:
+    clone = f'<clone id="c">{primitive("r")}</clone>'
+    states = state(1, lrm("1", ("r", history("r")))) + state(
+        2, lrm("2", ("r", history("r", "monitor", rc=5, target=7)))
+    )
+    out = show(two_nodes(clone, states=states), inactive=True)
+    assert "  * Clone Set: c [r]:\n    * Started: [ node1 ]\n    * Stopped (Not installed): [ node2 ]\n" in out
+    assert "Failed Resource Actions" not in out
+
+
+def test_an_asymmetric_cluster_lists_the_nodes_where_a_clone_was_looked_for() -> None:
+    clone = f'<clone id="c">{primitive("r")}</clone>'
+    absent = lrm("1", ("r", history("r", "monitor", rc=7, target=7)))
+    asymmetric = '<nvpair id="o-s" name="symmetric-cluster" value="false"/>'
+    out = show(two_nodes(clone, states=state(1, absent) + state(2, online=False), options=asymmetric), inactive=True)
+    assert "  * Clone Set: c [r]:\n    * Stopped: [ node1 ]\n" in out
+
+
+def test_by_node_and_brief() -> None:
+    data = two_nodes(
+        primitive("a") + primitive("b"), states=state(1, lrm("1", ("a", history("a")), ("b", history("b")))) + state(2)
+    )
+    out = show(data, by_node=True)
+    assert "  * Node node1: online:\n    * Resources:\n      * a\t(ocf:pacemaker:Dummy):\t Started\n" in out
+    assert "Active Resources" not in out
+    assert "      * 2\t(ocf:pacemaker:Dummy):\tActive \n" in show(data, by_node=True, brief=True)
+    assert "  * 2/2\t(ocf:pacemaker:Dummy):\tActive node1\n" in show(data, brief=True, inactive=True)
+
+
+def test_bans_are_listed() -> None:
+    ban = '<rsc_location id="ban" rsc="a" node="node2" score="-INFINITY"/><rsc_location id="like" rsc="a" node="node1" score="5"/>'
+    out = show(two_nodes(primitive("a"), states=state(1) + state(2), constraints=ban), sections={"bans"})
+    assert "Negative Location Constraints:\n  * ban\tprevents a from running on node2\n" in out
+
+
+def test_nodes_in_every_state() -> None:
+    standby = '<instance_attributes id="i"><nvpair id="i-s" name="standby" value="on"/></instance_attributes>'
+    nodes = f'<node id="1" uname="node1">{standby}</node>'
+    nodes += '<node id="2" uname="node2"/><node id="3" uname="node3"/>'
+    out = show(two_nodes(primitive("a"), nodes=nodes, states=state(1) + state(2) + state(3, online=False)))
+    assert "  * Node node1: standby\n  * Online: [ node2 ]\n  * OFFLINE: [ node3 ]\n" in out
+
+
+def test_maintenance_is_announced() -> None:
+    options = '<nvpair id="o-m" name="maintenance-mode" value="true"/>'
+    out = show(two_nodes(primitive("a"), options=options, states=state(1) + state(2)))
+    assert (
+        "*** Resource management is DISABLED ***\n  The cluster will not attempt to start, stop or recover services\n"
+        in out
+    )
+
+
+def test_filters_by_node_and_resource() -> None:
+    data = two_nodes(
+        primitive("a") + primitive("b"),
+        states=state(1, lrm("1", ("a", history("a")))) + state(2, lrm("2", ("b", history("b")))),
+    )
+    out = show(data, only_node="node1")
+    assert "Online: [ node1 ]" in out and "* b" not in out
+    assert "* a" not in show(data, only_resource="b")
+
+
+def test_html_is_escaped() -> None:
+    page = html.render(build(parse_fragment(two_nodes(primitive("a"), states=state(1))), NOW), title="<x>")
+    assert "<title>&lt;x&gt;</title>" in page and page.count("<ul>") == page.count("</ul>")
+
+
+@pytest.mark.parametrize(
+    ("value", "shown"),
+    [(0, "0s"), (33, "33ms"), (10_000, "10s"), (15_001, "15.001s"), (90_000, "1m30s"), (3_600_000, "1h")],
+)
+def test_intervals_are_shown_in_their_units(value: int, shown: str) -> None:
+    assert words.interval(value) == shown
+
+
+def test_names_with_numbers_sort_as_numbers() -> None:
+    assert sorted(["node10", "node9", "Node1", "a"], key=name_key) == ["a", "Node1", "node9", "node10"]
+
+
+BUNDLE = """<bundle id="web"><docker image="img" replicas="2"/><network ip-range-start="10.0.0.5"/>
+<primitive id="httpd" class="ocf" provider="heartbeat" type="apache"/></bundle>"""
+
+
+def test_a_part_of_a_bundle_is_shown_by_itself() -> None:
+    head = "Full List of Resources:\n  * Container bundle set: web [img]:\n"
+    address = "      * web-ip-10.0.0.6\t(ocf:heartbeat:IPaddr2):\t Stopped\n"
+    assert show(two_nodes(BUNDLE), inactive=True, only_resource="web-ip-10.0.0.6").endswith(
+        f"{head}    * Replica[1]\n{address}"
+    )
+    assert (
+        show(two_nodes(BUNDLE), inactive=True, only_resource="httpd").count(
+            "* httpd\t(ocf:heartbeat:apache):\t Stopped"
+        )
+        == 2
+    )
+    assert show(two_nodes(BUNDLE), inactive=True, only_resource="web").count("    * web-") == 2
+    root = etree.Element("crm_mon")
+    xml.fill(
+        root,
+        build(parse_fragment(two_nodes(BUNDLE)), NOW, shown=ShownParts(inactive=True, only_resource="web-docker-1")),
+    )
+    assert [[part.get("id") for part in each] for each in root.iter("replica")] == [["web-docker-1"]]
+
+
+def test_a_tag_stands_for_its_nodes_by_name_and_by_id() -> None:
+    tags = "<tags><tag id='odd'><obj_ref id='1'/></tag></tags></configuration>"
+    data = two_nodes(primitive("r1"), states=state(1, lrm("1", ("r1", history("r1")))) + state(2))
+    data = data.replace(b"</configuration>", tags.encode())
+    out = show(data, only_node="odd")
+    assert "  * Online: [ node1 ]\n" in out and "Started node1\n" in out
+    assert "Node List" not in show(data, only_node="nobody")
+    assert "Node List:\n" in show(
+        data, only_node="node2", by_node=True, brief=True
+    )  # there is one, with nothing to tell
+
+
+def test_members_of_several_versions_are_told() -> None:
+    def version(number: int, text: str) -> str:
+        pair = f'<nvpair id="v{number}" name="#feature-set" value="{text}"/>'
+        attributes = f'<instance_attributes id="s{number}">{pair}</instance_attributes>'
+        return state(number, f'<transient_attributes id="{number}">{attributes}</transient_attributes>')
+
+    assert "- MIXED-VERSION partition with quorum\n" in show(
+        two_nodes("", states=version(1, "3.16.1") + version(2, "3.19.0"))
+    )
+    assert "- partition with quorum\n" in show(two_nodes("", states=version(1, "3.16.1") + version(2, "3.16.1")))
+
+
+def test_a_description_is_shown_by_node_or_when_asked_for() -> None:
+    group = primitive("r1").replace("<primitive ", '<primitive description="the shop" ')
+    group = f'<group id="g" description="all of it">{group}</group>'
+    data = two_nodes(group, states=state(1, lrm("1", ("r1", history("r1")))) + state(2))
+    assert "the shop" not in show(data)
+    assert "* r1\t(ocf:pacemaker:Dummy):\t Started (the shop)\n" in show(data, by_node=True)
+    out = show(data, description=True)
+    assert "* Resource Group: g (all of it):\n    * r1\t(ocf:pacemaker:Dummy):\t Started node1 (the shop)\n" in out
+    root = etree.Element("crm_mon")
+    xml.fill(root, build(parse_fragment(data), NOW, shown=ShownParts(description=True)))
+    assert [each.get("description") for each in root.iterfind("resources//*[@managed]")] == ["all of it", "the shop"]
+
+
+def test_sections_are_chosen_from_left_to_right() -> None:
+    sections = {"nodes"}
+    choose(sections, "all", include=False, default=frozenset({"nodes"}))
+    choose(sections, "dc,times", include=True, default=frozenset())
+    choose(sections, "dc", include=False, default=frozenset())
+    assert sections == {"times"}
+
+
+def fence(number: int, state: str, target: str = "node2") -> protocol.FenceRecord:
+    return protocol.FenceRecord(
+        id=str(number),
+        target=target,
+        action="reboot",
+        origin="node1",
+        client="controller",
+        executor="node1",
+        device="fd",
+        state=state,
+        reason="no power" if state == "failed" else "",
+        cause="lost",
+        began_at=NOW,
+        ended_at=0 if state == "pending" else NOW + number,
+    )
+
+
+def run(directory: Path, *args: str) -> str:
+    call, out, err = captured("crm_mon", *args, environ={"QUORATE_RUN": str(directory), "TZ": "UTC"})
+    assert pacemaker_commands.execute(call) == 0, err.getvalue()
+    return out.getvalue()
+
+
+def test_banners_stand_on_top_and_fencing_at_the_end(tmp_path: Path) -> None:
+    with FakeManager(str(tmp_path)) as manager:
+        manager.banners = ("FENCING IS SWITCHED OFF", "no arbiter")
+        manager.fences = (fence(1, "success"), fence(2, "failed"), fence(3, "pending"), fence(4, "success"))
+        out = run(tmp_path, "-1")
+        assert out.startswith(
+            "!! FENCING IS SWITCHED OFF\n!! no arbiter\n\nCluster Summary:\n  * Stack: heartbeat (Pacemaker is running)\n"
+        )
+        assert (
+            f"Failed Fencing Actions:\n  * reboot of node2 by node1 for controller@node1 failed (no power) at {words.iso(NOW + 2)}"
+            " (a later attempt from node1 succeeded)\n" in out
+        )
+        assert "Pending Fencing Actions:\n  * reboot of node2 for controller@node1 pending\n" in out
+        assert "Fencing History" not in out
+        assert run(tmp_path, "-1", "-m").count("reboot of node2 by node1 for controller@node1 successful") == 1
+        assert run(tmp_path, "-1", "-m", "3").count("successful") == 2
+        document = run(tmp_path, "--output-as=xml")
+        assert document.count("<fence_event ") == 4 and "<!-- FENCING IS SWITCHED OFF -->" in document
+        facts = json.loads(run(tmp_path, "-1", "--output-as=json"))
+        assert facts["banners"][0] == "FENCING IS SWITCHED OFF" and facts["cluster"]["quorate"] is True
+
+
+def test_the_later_of_two_fencings_within_one_second_is_first(tmp_path: Path) -> None:
+    with FakeManager(str(tmp_path)) as manager:
+        manager.fences = (fence(0, "failed"), fence(0, "success"), fence(0, "failed", "node1"))
+        shown = etree.fromstring(run(tmp_path, "-m", "3", "--output-as=xml").encode()).findall(".//fence_event")
+    assert [(each.get("target"), each.get("status")) for each in shown] == [
+        ("node1", "failed"),
+        ("node2", "success"),
+        ("node2", "failed"),
+    ]
+
+
+# of `node` in Pacemaker's nodes-2.24.rng to nodes-2.41.rng
+NODE_ATTRIBUTES = {
+    "name",
+    "id",
+    "online",
+    "standby",
+    "standby_onfail",
+    "maintenance",
+    "pending",
+    "unclean",
+    "health",
+    "feature_set",
+    "shutdown",
+    "expected_up",
+    "is_dc",
+    "resources_running",
+    "type",
+    "container_id",
+    "id_as_resource",
+}
+
+
+def test_nodes_have_only_the_attributes_of_pacemakers_schema(tmp_path: Path) -> None:
+    with FakeManager(str(tmp_path)):
+        nodes = etree.fromstring(run(tmp_path, "--output-as=xml", "--show-detail").encode()).findall("nodes/node")
+    assert len(nodes) == 2
+    others = {str(name) for node in nodes for name in node.attrib} - NODE_ATTRIBUTES
+    assert not others, (
+        "pcs would refuse the whole document: put them into the JSON (src/quorate/tools/monitor/json.py) instead"
+    )
+
+
+def test_a_fencing_for_a_failed_resource_names_it_for_a_day(tmp_path: Path) -> None:
+    cause = "db could not be stopped there (exit code 1; umount: /data: target is busy)"
+    began = int(time.time()) - 600
+    off, waits = (
+        msgspec.structs.replace(fence(number, state), cause=cause, began_at=began, ended_at=ended)
+        for number, state, ended in ((1, "success", began + 5), (2, "pending", 0))
+    )
+    with FakeManager(str(tmp_path)) as manager:
+        manager.fences = (off, waits, fence(3, "failed"))
+        out = run(tmp_path, "-1")
+        assert (
+            f"Fencing History:\n  * reboot of node2 by node1 for controller@node1 successful at {words.iso(began + 5)}: {cause}\n"
+            in out
+        )
+        assert (
+            f"  * reboot of node2 for controller@node1 pending: {cause}\n" in out
+            and "(no power)" in out
+            and "lost" not in out
+        )
+        assert f"completed='{words.iso(began + 5)}', cause='{cause}'" in run(tmp_path, "-1", "--show-detail")
+        events = etree.fromstring(run(tmp_path, "--output-as=xml").encode()).iter("fence_event")
+        assert sorted((each.get("status"), each.get("exit-reason")) for each in events) == [
+            ("failed", "no power"),
+            ("pending", cause),
+            ("success", cause),
+        ]
+        manager.fences = (msgspec.structs.replace(off, ended_at=began - 25 * 3600),)
+        assert "Fencing History" not in run(tmp_path, "-1") and cause in run(tmp_path, "-1", "-m")
+
+
+def test_without_a_cluster_every_form_says_so(tmp_path: Path) -> None:
+    for args, where in ((["-1"], "err"), (["--output-as=xml"], "out"), (["-s"], "out")):
+        call, out, err = captured("crm_mon", *args, environ={"QUORATE_RUN": str(tmp_path)})
+        assert pacemaker_commands.execute(call) == 102
+        assert "not running" in (out if where == "out" else err).getvalue()
+
+
+def offline(path: Path, data: bytes, *args: str) -> str:
+    path.write_bytes(data)
+    call, out, _ = captured("crm_mon", *args, environ={"CIB_file": str(path), "TZ": "UTC"})
+    assert pacemaker_commands.execute(call) == 0
+    return out.getvalue()
+
+
+def test_a_ticket_that_is_lost_shows_on_its_resources(tmp_path: Path) -> None:
+    dummy = '<primitive id="r1" class="ocf" provider="pacemaker" type="Dummy"/>'
+    ticket = '<rsc_ticket id="t" rsc="r1" ticket="T" loss-policy="freeze"/>'
+    states = state(1, lrm("1", ("r1", history("r1")))) + state(2)
+    shown = offline(tmp_path / "cib.xml", two_nodes(dummy, states=states, constraints=ticket), "--output-as=xml")
+    assert (
+        'blocked="true" managed="false"' in shown
+        and '<resources_configured number="1" disabled="0" blocked="0"/>' in shown
+    )
+
+
+def test_a_group_in_a_clone_is_shown_whole_when_it_is_asked_for(tmp_path: Path) -> None:
+    members = "".join(f'<primitive id="{id}" class="ocf" provider="pacemaker" type="Dummy"/>' for id in ("m1", "m2"))
+    document = two_nodes(f'<clone id="c"><group id="g">{members}</group></clone>', states=state(1) + state(2))
+    for name in ("g", "m1", "c"):
+        shown = offline(tmp_path / "cib.xml", document, "--output-as=xml", f"--resource={name}")
+        assert shown.count('<resource id="m2"') == 2, name
+
+
+def test_times_and_results_only_where_they_are_wanted(tmp_path: Path) -> None:
+    dummy = '<primitive id="r1" class="ocf" provider="pacemaker" type="Dummy"/>'
+    document = two_nodes(dummy, states=state(1, lrm("1", ("r1", history("r1")))) + state(2))
+    assert "* (5) start\n" in offline(tmp_path / "cib.xml", document, "-1", "-o")
+    assert "rc=0 (ok)" in offline(tmp_path / "cib.xml", document, "-1", "-o", "-t")
+    assert "Last updated" not in offline(tmp_path / "cib.xml", document, "-1", "-Q")
+    assert "STONITH" not in offline(tmp_path / "cib.xml", document, "-1", "--exclude=all", "--include=summary")
+
+
+def test_failures_of_a_node_that_is_away_are_not_listed(tmp_path: Path) -> None:
+    dummy = '<primitive id="r1" class="ocf" provider="pacemaker" type="Dummy"/>'
+    failed = lrm("1", ("r1", history("r1", "monitor", rc=1, interval=10_000)))
+    for online in (True, False):
+        document = two_nodes(dummy, states=state(1, failed, online=online) + state(2))
+        assert ("Failed Resource Actions" in offline(tmp_path / "cib.xml", document, "-1")) is online
+
+
+@pytest.mark.parametrize("words", [("--web-cgi",), ("--output-as=html", "--html-cgi")])
+def test_a_page_for_a_web_server_is_made_once(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, words: tuple[str, ...]
+) -> None:
+    monkeypatch.setattr(crm_mon, "_again", lambda *_: pytest.fail("it would never end"))
+    with FakeManager(str(tmp_path)):
+        call, out, _ = captured("crm_mon", *words, environ={"QUORATE_RUN": str(tmp_path)})
+        call.interactive = True
+        assert pacemaker_commands.execute(call) == 0 and out.getvalue().startswith("Content-Type: text/html")
+
+
+def test_a_file_is_shown_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(crm_mon, "_again", lambda *_: pytest.fail("it would never end"))
+    (tmp_path / "cib.xml").write_bytes(two_nodes(primitive("a")))
+    call, out, _ = captured("crm_mon", environ={"CIB_file": str(tmp_path / "cib.xml")})
+    call.interactive = True
+    assert pacemaker_commands.execute(call) == 0 and "Node List" in out.getvalue()

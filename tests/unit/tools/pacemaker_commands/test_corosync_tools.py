@@ -1,0 +1,203 @@
+"""corosync-quorumtool, -cfgtool and -cmapctl for the embedded engine, and who answers at all. The shapes are held against
+the real commands in tests/cluster/test_corosync_tools.py."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from quorate.model.messages import protocol
+from quorate.tools import group_facts, pacemaker_commands
+from quorate.tools.invocation import captured
+from tests.unit.tools.fake_manager import FakeManager
+from tests.waiting import PATIENCE_SECONDS
+
+SETTINGS = """cluster = "test"
+node = "node1"
+engine = "heartbeat"
+[quorum]
+two_node = true
+[[nodes]]
+name = "node1"
+id = 1
+[[nodes]]
+name = "node2"
+id = 2
+[[links]]
+name = "net1"
+kind = "udp"
+port = 5405
+addresses = { node1 = "192.0.2.1", node2 = "192.0.2.2" }
+[[links]]
+name = "cable"
+kind = "serial"
+devices = { node1 = "/dev/ttyS0", node2 = "/dev/ttyS1" }
+"""
+
+
+class Node:
+    def __init__(self, place: Path) -> None:
+        self.place = place
+        self.file = place / "quorate.toml"
+        self.file.write_text(SETTINGS)
+
+    def run(self, name: str, *args: str) -> tuple[int, str, str]:
+        call, out, err = captured(
+            name, *args, environ={"QUORATE_CONFIG": str(self.file), "QUORATE_RUN": str(self.place)}
+        )
+        call.wall = lambda: 0.0
+        return pacemaker_commands.execute(call), out.getvalue(), err.getvalue()
+
+
+@pytest.fixture
+def node(tmp_path: Path) -> Node:
+    return Node(tmp_path)
+
+
+@pytest.fixture
+def manager(tmp_path: Path) -> Iterator[FakeManager]:
+    with FakeManager(str(tmp_path)) as made:
+        made.links = (
+            protocol.LinkState(peer="node2", link="net1", kind="udp", address="192.0.2.2:5405", up=True),
+            protocol.LinkState(peer="node2", link="cable", kind="serial", address="/dev/ttyS0", up=False),
+        )
+        yield made
+
+
+def test_quorum_is_told_as_corosync_tells_it(node: Node, manager: FakeManager) -> None:
+    code, out, _ = node.run("corosync-quorumtool", "-s")
+    assert code == 0
+    lines = out.splitlines()
+    assert lines[:2] == ["Quorum information", "------------------"]
+    assert "Quorum provider:  quorate" in lines
+    assert "Node ID:          1" in lines
+    assert "Quorate:          Yes" in lines
+    assert "Quorum:           1  " in lines
+    assert "Flags:            2Node Quorate WaitForAll " in lines
+    assert lines[-2:] == ["         1          1 node1 (local)", "         2          1 node2"]
+    assert node.run("corosync-quorumtool")[1] == out
+    assert node.run("corosync-quorumtool", "-lip")[1] == (
+        "\nMembership information\n----------------------\n    Nodeid      Votes    Qdevice Name\n"
+        "         1          1         NR 192.0.2.1 (local)\n         2          1         NR 192.0.2.2\n"
+    )
+
+
+def test_links_are_told_as_corosync_tells_them(node: Node, manager: FakeManager) -> None:
+    assert node.run("corosync-cfgtool", "-s") == (
+        0,
+        "Local node ID 1, transport heartbeat\nLINK ID 0 udp\n\taddr\t= 192.0.2.1\n\tstatus:\n"
+        "\t\tnodeid:          1:\tlocalhost\n\t\tnodeid:          2:\tconnected\n"
+        "LINK ID 1 serial\n\taddr\t= /dev/ttyS0\n\tstatus:\n"
+        "\t\tnodeid:          1:\tlocalhost\n\t\tnodeid:          2:\tdisconnected\n",
+        "",
+    )
+    assert "\tstatus\t= n1\n" in node.run("corosync-cfgtool", "-sb")[1]
+    assert node.run("corosync-cfgtool", "-n")[1] == (
+        "Local node ID 1, transport heartbeat\nnodeid: 2 reachable\n"
+        "   LINK: 0 udp (192.0.2.1->192.0.2.2) enabled connected mtu: 1400\n"
+        "   LINK: 1 serial (/dev/ttyS0->/dev/ttyS1) enabled mtu: 256\n\n"
+    )
+    assert node.run("corosync-cfgtool", "-a", "2")[1] == "192.0.2.2 /dev/ttyS1\n"
+    assert node.run("corosync-cfgtool", "-a", "9")[0] == 1
+
+
+def test_keys_are_told_as_cmap_tells_them(node: Node, manager: FakeManager) -> None:
+    assert node.run("corosync-cmapctl", "-g", "totem.cluster_name")[1] == "totem.cluster_name (str) = test\n"
+    assert node.run("corosync-cmapctl", "-q", "-g", "nodelist.node.1.nodeid")[1] == "2\n"
+    code, out, err = node.run("corosync-cmapctl", "-g", "totem.token", "nope", "totem.version")
+    assert (code, out, err) == (1, "totem.token (u32) = 1000\n", "Can't get key nope. Error CS_ERR_NOT_EXIST\n")
+    assert node.run("corosync-cmapctl", "runtime.votequorum.this", "totem.v")[1] == (
+        "runtime.votequorum.this_node_id (u32) = 1\ntotem.version (u32) = 2\n"
+    )
+    assert node.run("corosync-cmapctl", "nope.") == (1, "", "")
+    listed = node.run("corosync-cmapctl")[1].splitlines()
+    assert listed == sorted(listed)
+    assert "stats.knet.node2.link1.connected (u8) = 0" in node.run("corosync-cmapctl", "-m", "stats")[1]
+
+
+@pytest.mark.parametrize(
+    ("argv", "error"),
+    [
+        (("corosync-quorumtool", "-s"), "Cannot initialize CMAP service\n"),
+        (("corosync-cfgtool", "-s"), "Could not initialize corosync configuration API error 2\n"),
+        (("corosync-cmapctl",), "Failed to initialize the cmap API. Error CS_ERR_LIBRARY\n"),
+    ],
+)
+def test_without_a_manager_they_fail_as_without_corosync(node: Node, argv: tuple[str, ...], error: str) -> None:
+    assert node.run(*argv) == (1, "", error)
+
+
+@pytest.mark.parametrize(
+    "argv",
+    [("corosync-quorumtool", "-e", "5"), ("corosync-cfgtool", "-R"), ("corosync-cmapctl", "-s", "a", "u8", "1")],
+)
+def test_what_would_change_something_is_refused_in_words(
+    node: Node, manager: FakeManager, argv: tuple[str, ...]
+) -> None:
+    code, out, err = node.run(*argv)
+    assert code == 1
+    assert out == ""
+    assert "embedded engine" in err
+
+
+@pytest.mark.parametrize(
+    "text", ["", SETTINGS.replace('"heartbeat"', '"corosync"').split('[[links]]\nname = "cable"')[0]]
+)
+def test_with_corosync_or_without_this_stack_the_real_command_answers(
+    node: Node, manager: FakeManager, text: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    real = node.place / "real"
+    real.write_text('#!/bin/sh\necho "real $*"; exit 2\n')
+    real.chmod(0o755)
+    monkeypatch.setattr(group_facts, "real_command", lambda name: str(real))
+    if text:
+        node.file.write_text(text)
+    else:
+        node.file.unlink()
+    assert node.run("corosync-quorumtool", "-s") == (2, "real -s\n", "")
+
+
+def test_a_script_of_the_same_name_is_not_the_real_command(tmp_path: Path) -> None:
+    ours, theirs = tmp_path / "ours", tmp_path / "theirs"
+    for place, content in ((ours, b"#!/bin/sh\n"), (theirs, b"\x7fELF...")):
+        place.mkdir()
+        (place / "corosync-cfgtool").write_bytes(content)
+    assert group_facts.real_command("corosync-cfgtool", (str(ours),)) is None
+    assert group_facts.real_command("corosync-cfgtool", (str(ours), str(theirs))) == str(theirs / "corosync-cfgtool")
+
+
+def test_a_real_command_that_watches_takes_the_callers_place(node: Node) -> None:
+    """`-m` and `-t` show what changes until they are ended: nothing of it may be kept back, and it has no time limit."""
+    real = node.place / "real"
+    real.write_text('#!/bin/sh\necho "real $*"; exit 2\n')
+    real.chmod(0o755)
+    node.file.unlink()
+    program = (
+        "import sys\nfrom quorate.tools import cli, group_facts, invocation\n"
+        "group_facts.real_command = lambda name: sys.argv[1]\n"
+        "group_facts.REAL_SECONDS = 0\n"
+        "sys.exit(cli.execute(invocation.from_process('corosync-quorumtool', ['-m'])))\n"
+    )
+    environ = {**os.environ, "QUORATE_CONFIG": str(node.file)}
+    done = subprocess.run(
+        [sys.executable, "-c", program, str(real)],
+        env=environ,
+        capture_output=True,
+        text=True,
+        timeout=PATIENCE_SECONDS,
+    )
+    assert (done.returncode, done.stdout) == (2, "real -m\n"), done.stderr
+    for name, args in (
+        ("corosync-quorumtool", ["-m"]),
+        ("corosync-cmapctl", ["-t", "totem."]),
+        ("corosync-cmapctl", ["-bT", "x"]),
+    ):
+        assert pacemaker_commands.is_local(name, args, False)
+    assert not pacemaker_commands.is_local("corosync-quorumtool", ["-s"], False) and not pacemaker_commands.is_local(
+        "corosync-cmapctl", ["-m", "stats"], False
+    )

@@ -1,0 +1,60 @@
+"""crm_resource --ban and --move with --lifetime and --promoted: only the role moves."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+from lxml import etree
+
+from quorate.core.scheduler import schedule
+from tests.unit.tools.test_commands import Shell
+
+LATER = 1_800_000_100
+
+
+def planned(shell: Shell, now: int) -> set[tuple[str, str | None]]:
+    """What happens to the replicas in time. The scores for a promotion are equal."""
+    root = etree.fromstring(shell.path.read_bytes())
+    options = (
+        '<cluster_property_set id="o"><nvpair id="o-1" name="stonith-enabled" value="false"/></cluster_property_set>'
+    )
+    root.find("configuration/crm_config").append(etree.fromstring(options))
+    for number in ("1", "2"):
+        state = root.find(f"status/node_state[@id='{number}']")
+        state.append(
+            etree.fromstring(
+                f'<transient_attributes id="{number}"><instance_attributes id="t{number}"><nvpair '
+                f'id="p{number}" name="master-r4" value="5"/>'
+                "</instance_attributes></transient_attributes>"
+            )
+        )
+    graph = schedule(root, now).graph
+    actions = [action for synapse in graph.synapses for action in synapse.actions]
+    return {
+        (action.operation, action.node)
+        for action in actions
+        if (action.resource or "").startswith("r4") and action.node
+    }
+
+
+@pytest.mark.parametrize("lifetime", [[], ["--lifetime", "PT1H"]], ids=["for ever", "for a time"])
+def test_a_ban_of_the_promoted_role_keeps_the_replica(tmp_path: Path, lifetime: list[str]) -> None:
+    shell = Shell(tmp_path / "cib.xml")
+    shell.ok("crm_resource", "-r", "cl", "--ban", "--promoted", "--node", "node1", *lifetime)
+    found = planned(shell, LATER)
+    assert ("demote", "node1") in found and ("promote", "node2") in found
+    assert ("stop", "node1") not in found
+    if lifetime:
+        assert ("demote", "node1") not in planned(shell, LATER + 3_600)
+
+
+@pytest.mark.parametrize("lifetime", [[], ["--lifetime", "PT1H"]], ids=["for ever", "for a time"])
+def test_a_move_of_the_promoted_role_draws_no_other_replica_along(tmp_path: Path, lifetime: list[str]) -> None:
+    shell = Shell(tmp_path / "cib.xml")
+    shell.ok("crm_resource", "-r", "cl", "--move", "--promoted", "--node", "node2", *lifetime)
+    assert {("demote", "node1"), ("promote", "node2")} <= planned(shell, LATER)
+    roles = {each.get("role") for each in etree.fromstring(shell.path.read_bytes()).iter("rsc_location", "rule")}
+    assert roles == {"Promoted"}
+    shell.ok("crm_resource", "-r", "cl", "--clear", "--node", "node2")
+    assert "cli-prefer" not in shell.text

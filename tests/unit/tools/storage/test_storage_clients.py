@@ -1,0 +1,170 @@
+"""Who may use the volumes of a set, and volumes with files that come and go while clients work. The commands are noted, not run."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from quorate.model.cib import Cib
+from quorate.model.messages import courier
+from quorate.model.secrets import Secret
+from quorate.model.storage_sets import storage_of
+from quorate.tools.failure import Exit
+from quorate.tools.storage import admission
+from tests.unit.tools.storage.agents import install
+from tests.unit.tools.storage.controllers import BARE, A, Controllers, call
+from tests.unit.tools.storage.living import LivingManager
+from tests.unit.tools.storage.test_storage_changing import NAMES, Site, prepared, site, sited  # noqa: F401
+
+ONE, OTHER = "iqn.1993-08.org.debian:one", "iqn.1993-08.org.debian:other"
+
+
+def given(site: Site, resource: str, name: str) -> str | None:  # noqa: F811
+    found = site.manager.cib.root.find(f".//primitive[@id='{resource}']/instance_attributes/nvpair[@name='{name}']")
+    return None if found is None else found.get("value")
+
+
+@pytest.fixture(scope="module")
+def with_files(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    place = tmp_path_factory.mktemp("files")
+    found = Controllers(place / "cib.xml")
+    found.file.write_text(BARE)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("OCF_ROOT", install(place / "ocf"))
+        patch.setenv("CIB_file", str(found.file))
+        words = (
+            "--disks",
+            ",".join(NAMES[:3]),
+            "--volume",
+            "home",
+            "--home",
+            A,
+            "--export",
+            "nfs",
+            "--address",
+            "10.0.0.11/24",
+        )
+        assert call("create", "md11", *words, "--yes").return_value == 0
+        found.settle()
+    return place
+
+
+@pytest.fixture
+def files(with_files: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Site]:
+    with LivingManager(str(tmp_path)) as manager:
+        manager.cib = Cib.parse((with_files / "cib.xml").read_bytes())
+        yield sited(manager, with_files, tmp_path, monkeypatch)
+
+
+def test_a_list_of_clients_is_made_shown_and_taken_back(site: Site) -> None:  # noqa: F811
+    assert "every machine that reaches the controllers" in call("clients", "md11").output
+    done = call("clients", "md11", OTHER, ONE.upper(), "--yes")
+    assert (done.return_value, done.stderr) == (
+        0,
+        "",
+    ) and "To take it back: quorate storage clients md11 --all" in done.output
+    assert given(site, "front-md11", "clients") == f"{ONE} {OTHER}"
+    assert f"lun: {ONE}, {OTHER}" in call("clients", "md11").output
+    assert f"quorate storage clients md11 {ONE} {OTHER}" in call("clients", "md11", "--all", "--yes").output
+    assert given(site, "front-md11", "clients") is None
+
+
+def test_a_password_is_on_the_nodes_before_the_configuration_says_so(
+    site: Site,  # noqa: F811
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    kept: list[Secret] = []
+
+    def keep(environ: object, secret: Secret) -> courier.PeerAnswers:
+        assert given(site, "front-md11", "password") is None
+        kept.append(secret)
+        return courier.PeerAnswers(node=A, answers={A: courier.NodeAnswer()})
+
+    monkeypatch.setattr(admission, "keep_secret", keep)
+    monkeypatch.setattr("quorate.tools.invocation._read_stdin", lambda: b"twelve-signs\n")
+    done = call("password", "md11", "web", "--yes")
+    assert (done.return_value, done.stderr) == (0, "")
+    assert [(each.resource, each.parameter, each.value) for each in kept] == [
+        ("front-md11", "password", "twelve-signs")
+    ]
+    assert (given(site, "front-md11", "user"), given(site, "front-md11", "password")) == ("web", "lrm://")
+    assert b"twelve-signs" not in site.manager.cib.serialize() and "twelve-signs" not in done.output
+    assert call("password", "md11", "--none", "--yes").return_value == 0
+    assert given(site, "front-md11", "user") is None and given(site, "front-md11", "password") is None
+
+
+def test_a_volume_with_files_comes_and_goes(files: Site) -> None:
+    done = call("add-volume", "md11", "mail:5G", "--yes")
+    assert (done.return_value, done.stderr) == (0, "")
+    assert [line.split()[0] for line in files.done] == ["lvcreate", "mkfs", "mkdir", "sh"]
+    group = files.manager.cib.root.find(".//group")
+    assert group is not None
+    members = ["fs-md11-home", "fs-md11-mail", "clients-md11", "export-md11-home", "export-md11-mail", "VIP-11"]
+    assert [each.get("id") for each in group] == members
+    assert given(files, "clients-md11", "directories") == "/srv/md11/home /srv/md11/mail"
+    assert given(files, "export-md11-mail", "fsid") == "2"
+    files.manager.settle()
+    files.volume("mail")
+    done = call("remove-volume", "md11", "home", "--yes")
+    assert (done.return_value, done.stderr) == (0, "")
+    assert given(files, "clients-md11", "directories") == "/srv/md11/mail"
+    (found,) = storage_of(files.manager.cib.root).sets
+    assert found.exported == ("mail",)
+    files.volume("home")
+    assert call("add-volume", "md11", "home", "--yes").return_value == 0 and len(files.done) == 4
+
+
+def test_a_lost_controller_may_still_serve_files(
+    with_files: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Until it is fenced."""
+    pair = Controllers(tmp_path / "cib.xml")
+    pair.file.write_bytes((with_files / "cib.xml").read_bytes())
+    monkeypatch.setenv("CIB_file", str(pair.file))
+    pair.event("node-fail", A)
+    assert "home: not known whether clients reach the files\n" in call("status").output
+    (told,) = json.loads(call("status", "--json").output)["sets"]
+    assert (told["state"], told["unsure"], told["files"]["home"]["missing"]) == ("unknown", ["home"], [])
+    pair.event("node-down", A)
+    assert "home: no client reaches the files, because fs-md11-home does not run" in call("status").output
+
+
+def test_files_have_no_password(files: Site) -> None:
+    done = call("password", "md11", "web", "--yes")
+    assert done.return_value == Exit.USAGE and "passwords are for iSCSI; md11 exports files by NFS" in done.stderr
+
+
+def test_a_failed_step_takes_the_new_volume_back(files: Site) -> None:
+    files.broken = "mkfs"
+    assert "what was done before was taken back" in call("add-volume", "md11", "mail:5G", "--yes").stderr
+    assert files.done[-1] == "lvremove --yes vmd11/mail"
+
+
+def test_files_are_for_one_network(files: Site) -> None:
+    done = call("clients", "md11", "10.0.1.0/24", "--yes")
+    assert done.return_value == 0 and "To take it back: quorate storage clients md11 10.0.0.0/24" in done.output
+    assert given(files, "export-md11-home", "clientspec") == "10.0.1.0/24"
+
+
+@pytest.mark.parametrize(
+    ("words", "sentence"),
+    [
+        (("clients", "md11", "10.0.0.5"), "is no iSCSI name"),
+        (("password", "md11"), "give the user's name"),
+        (("password", "md11", ""), "give the user's name"),  # of a variable that is not set
+        (("password", "md11", "a b"), "cannot be the name for CHAP"),
+    ],
+)
+def test_what_cannot_be_changes_nothing(site: Site, words: tuple[str, ...], sentence: str) -> None:  # noqa: F811
+    before = site.manager.cib.serialize()
+    done = call(*words, "--yes")
+    assert done.return_value == Exit.USAGE and sentence in done.stderr and site.manager.cib.serialize() == before
+
+
+@pytest.mark.parametrize("network", ["10.0.0.300", "10.0.1.1/24", "a b", "--all"])
+def test_no_network_changes_nothing(files: Site, network: str) -> None:
+    before = files.manager.cib.serialize()
+    assert call("clients", "md11", network, "--yes").return_value and files.manager.cib.serialize() == before
