@@ -20,11 +20,12 @@ from quorate.model.settings import Settings
 
 TOP = Path(__file__).resolve().parents[2]
 OLD, NEWER, LAST = "4089d070", "dc975d0e", "57665f1d"
+RELEASED = "f90bde2e"
 OF_THE_COURIER = {  # it is started again; a drill or an update asks it
-    OLD: {},  # its modules have moved (docs/upgrade.md)
+    OLD: {},  # no release loads its former modules late
     NEWER: {"quorate.peer_requests.answers": "AnswerSocket", "quorate.peer_requests.readiness": "could_start"},
 }
-OF_THE_COURIER[LAST] = OF_THE_COURIER[NEWER]
+OF_THE_COURIER[LAST] = OF_THE_COURIER[RELEASED] = OF_THE_COURIER[NEWER]
 LATE = {
     "quorate.host.alerts.receiver": "run",  # the receiver of answers is started again
     "quorate.host.remote.calls": "Calls",  # the first remote node is configured
@@ -133,7 +134,7 @@ def output_of(script: str, *words: str, **variables: str) -> bytes:
     return done.stdout
 
 
-@pytest.mark.parametrize("release", [OLD, NEWER, LAST])
+@pytest.mark.parametrize("release", [OLD, NEWER, LAST, RELEASED])
 def test_a_supervisor_of_a_release_loads_from_the_new_files_what_it_needs_late(release: str, tmp_path: Path) -> None:
     late = OF_THE_COURIER[release] | LATE
     words = [modules_of(release, tmp_path), str(TOP / "src"), *(f"{name}:{wanted}" for name, wanted in late.items())]

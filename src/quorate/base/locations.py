@@ -10,6 +10,8 @@ import sys
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
+from quorate import _build
+
 if TYPE_CHECKING:
     from pathlib import Path
 
@@ -35,9 +37,9 @@ def prefixes() -> tuple[Path, ...]:
     They differ when pip installs for the system's Python, into /usr/local."""
     from pathlib import Path
 
-    here = Path(__file__)
+    here = Path(_build.installed_directory())
     above = (
-        each.parents[min(5, len(each.parents) - 1)] for each in (here.resolve(), here)
+        each.parents[min(3, len(each.parents) - 1)] for each in (here.resolve(), here)
     )  # a folder on the way may be a link
     return tuple(dict.fromkeys((Path(sys.prefix), *above)))
 

@@ -11,6 +11,10 @@ from __future__ import annotations
 import sys
 from collections.abc import Mapping
 
+from quorate import _build
+
+_COMMAND = "quorate.command"  # the name that all releases have: the installed one may be earlier than the caller
+
 
 def options() -> str:
     return "-EP" if sys.flags.ignore_environment else "-P"
@@ -23,15 +27,18 @@ def without_variables(environment: Mapping[str, str]) -> dict[str, str]:
 
 
 def module(name: str, *arguments: str) -> list[str]:
-    """One of `quorate`, with the packages that it needs."""
-    return [sys.executable, options(), "-m", name, *arguments]
+    """Return the command line that runs a module of quorate from the same build as this process."""
+    return [sys.executable, options(), _build.pinned_copy() or "-m", name, *arguments]
 
 
 def command(*arguments: str) -> list[str]:
-    """Return the command line that runs `quorate ARGUMENTS` in a new process. Lower layers reach a subcommand only this way.
+    """Return the command line that runs `quorate ARGUMENTS` in a new process. Lower layers reach a subcommand only this way."""
+    return module(_COMMAND, *arguments)
 
-    It uses the module name that all releases have, because the installed version may be an earlier one than the caller."""
-    return module("quorate.command", *arguments)
+
+def installed_command(*arguments: str) -> list[str]:
+    """Return the command line that runs `quorate ARGUMENTS` from the build that is installed now."""
+    return [sys.executable, options(), "-m", _COMMAND, *arguments]
 
 
 def file(path: str, *arguments: str) -> list[str]:

@@ -7,7 +7,7 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 
-from quorate.host import kept_settings, places, realtime, state_format
+from quorate.host import builds, kept_settings, places, realtime, state_format
 from quorate.host.log import Log
 
 from . import handover, preloading, run
@@ -15,6 +15,7 @@ from . import handover, preloading, run
 
 def main(path: str) -> Callable[[], int]:
     """What guards the node from now on, ready to be called. Whatever this raises, it can be tried again."""
+    warning = builds.pin()
     former = handover.read(Path(path))
     config = Path(former.config)
     chosen = kept_settings.node_settings(config)
@@ -25,6 +26,9 @@ def main(path: str) -> Callable[[], int]:
         os.environ["NOTIFY_SOCKET"] = former.notify
     sys.argv = ["quorate", "run", "--config", former.config]
     realtime.name_process(*sys.argv)
-    supervisor = run.supervisor_of(chosen, config, former.lock, Log(chosen.node, "supervisor", chosen.log_file), former)
+    log = Log(chosen.node, "supervisor", chosen.log_file)
+    if warning:
+        log.write("warning", "settings", {"advice": warning})
+    supervisor = run.supervisor_of(chosen, config, former.lock, log, former)
     Path(path).unlink()
     return supervisor.run

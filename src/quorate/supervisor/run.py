@@ -13,7 +13,7 @@ from pathlib import Path
 
 import click
 
-from quorate.host import clock, kept_settings, keys, last_exit, places, realtime, run_reserve, state_format
+from quorate.host import builds, clock, kept_settings, keys, last_exit, places, realtime, run_reserve, state_format
 from quorate.host.engine import corosync_process
 from quorate.host.engine.adapters import LinkError
 from quorate.host.engine.process import cannot_start
@@ -118,6 +118,8 @@ def run_node(config: str | None) -> int:
     last_exit.clear(where.run)
     realtime.name_process("quorate")
     log = Log(chosen.node, "supervisor", chosen.log_file)
+    if warning := builds.pin():
+        log.write("warning", "settings", {"advice": warning})
     for warning in chosen.warnings():
         log.write("warning", "settings", {"advice": warning})
     if not (where.state / "cib").exists():

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from quorate import __version__
 from quorate.core.replication.stored import replayed
-from quorate.host import kept_settings, keys, places, state_format
+from quorate.host import builds, kept_settings, keys, places, state_format
 from quorate.host.engine import corosync_process
 from quorate.model import settings
 from quorate.model.cib import CibError
@@ -93,6 +93,7 @@ def main(arguments: list[str] | None = None) -> int:
     parser.add_argument("--config", required=True)
     parser.add_argument("--format", type=int, required=True)
     chosen = parser.parse_args(arguments)
+    builds.pin()  # makes the copy while the running supervisor still guards the node; the next one logs a failure
     try:
         examine(Path(chosen.config), chosen.format)
     except Unfit as error:

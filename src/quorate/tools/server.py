@@ -27,6 +27,7 @@ from pathlib import Path
 
 import msgspec
 
+from quorate import _build
 from quorate.base import directories
 from quorate.model.access.rules import Role
 from quorate.model.access.table import CONNECTIONS, TOOLS
@@ -57,7 +58,7 @@ def installed_version() -> tuple[int, int]:
     return (facts.st_ino, facts.st_mtime_ns)
 
 
-_ANY_FILE = os.path.abspath(__file__)
+_ANY_FILE = os.path.join(_build.installed_directory(), "__init__.py")
 _LOADED_VERSION = (
     installed_version()
 )  # the supervisor loads this module when it starts, and a server that is started again is its fork

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import msgspec
 
+from quorate import _build
 from quorate.base.locations import prefixes
 from quorate.model.agents.programs import INIT_DIRECTORY, OCF_ROOT, Folders
 
@@ -23,7 +24,7 @@ def shipped(part: str) -> Path:
     for prefix in prefixes():
         if (installed := prefix / "share" / "quorate" / directories[part]).is_dir():
             return installed
-    return Path(__file__).parents[4] / "agents" / part
+    return Path(_build.installed_directory()).parents[1] / "agents" / part
 
 
 def command_directory() -> Path:

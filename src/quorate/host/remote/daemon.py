@@ -24,7 +24,7 @@ from quorate.core import effects, events
 from quorate.core.remotes import RemoteNode
 from quorate.core.remotes.hosts import port_of
 from quorate.core.remotes.node import LetRemoteStop, Out, Say
-from quorate.host import clock, places, run_reserve
+from quorate.host import builds, clock, places, run_reserve
 from quorate.host.agents import AgentRunner, AgentSettings, bundle_keys
 from quorate.host.ipc import IpcServer
 from quorate.host.keys import read_private
@@ -392,6 +392,8 @@ def run_remote_node(key_file: str, address: str | None, port: int, run_dir: str,
         click.echo(f"error: {run}: cannot be made: {error.strerror}; choose another --run-dir", err=True)
         return 78
     log = Log(key.node, "remote", log_file)
+    if not given and (warning := builds.pin()):  # nobody upgrades a running container
+        log.write("warning", "settings", {"advice": warning})
 
     async def serve() -> int:
         daemon = Daemon(Path(key_file), key.node, run, log, container.boot_id() if given else "")

@@ -24,9 +24,10 @@ from typing import assert_never
 import click
 import msgspec
 
+from quorate import _build
 from quorate.base import atomic_file, directories
 from quorate.core.update.updater import ClusterWord, Task, TaskResult, UpdateJob, Updater
-from quorate.host import clock, places
+from quorate.host import builds, clock, places
 from quorate.host.keys import read_private
 from quorate.host.log import Log
 from quorate.host.manager_client import ask
@@ -262,7 +263,8 @@ class UpdaterService:
     def _marks(self) -> tuple[int, ...]:
         """A file that is missing for a moment, while a package replaces it, counts as unchanged."""
         try:
-            return tuple(path.stat().st_ctime_ns for path in (Path(__file__), self._home.source))
+            installed = Path(_build.installed_directory(), "__init__.py")
+            return tuple(path.stat().st_ctime_ns for path in (installed, self._home.source))
         except OSError:
             return getattr(self, "_files", ())
 
@@ -345,6 +347,9 @@ def run_updater(config: str | None, key: str) -> int:
         )
         click.echo(f"error: {home.state}: {why}", err=True)
         return 1
-    if UpdaterService(home, Log(home.node, "updater", home.log_file)).serve():
-        os.execv(sys.executable, python.command(*sys.argv[1:]))
+    log = Log(home.node, "updater", home.log_file)
+    if warning := builds.pin():
+        log.write("warning", "settings", {"advice": warning})
+    if UpdaterService(home, log).serve():
+        os.execv(sys.executable, python.installed_command(*sys.argv[1:]))
     return 0

@@ -25,7 +25,7 @@ import msgspec
 from quorate.base import directories
 from quorate.core.volume_export import interface
 from quorate.core.volume_export.interface import notice_in, owner_in, successor_in
-from quorate.host import clock, places, run_reserve
+from quorate.host import builds, clock, places, run_reserve
 from quorate.host.realtime import set_oom_score
 from quorate.host.services.groups import leave
 from quorate.host.services.survey import MACHINE_WIDE
@@ -292,6 +292,8 @@ def _guard(directory: Path, writer: int) -> None:
             os.dup2(null, descriptor)
         os.chdir("/")
         syslog.openlog("quorate-fronts", syslog.LOG_PID, syslog.LOG_DAEMON)
+        if warning := builds.pin():
+            syslog.syslog(syslog.LOG_WARNING, warning)
         set_oom_score(_OOM_SCORE)
         told: int | None = writer
         while True:

@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from html import escape
 from pathlib import Path
 
+from quorate import _build
 from quorate.base.locations import prefixes
 from quorate.checks.programs import NotChecked, run
 from quorate.model.agents import programs
@@ -47,7 +48,7 @@ def _shipped(part: str) -> str:
     """The project's own agents: where the package's data is when installed, in the checkout otherwise (as the executor has it)."""
     below = {"resource": "ocf/resource.d", "fence": "fence"}[part]
     found = [place for prefix in prefixes() if (place := prefix / "share" / "quorate" / below).is_dir()]
-    return str(found[0] if found else Path(__file__).parents[4] / "agents" / part)
+    return str(found[0] if found else Path(_build.installed_directory()).parents[1] / "agents" / part)
 
 
 def path_of(environ: Mapping[str, str], standard: str, provider: str | None, kind: str) -> str | None:

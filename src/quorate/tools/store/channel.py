@@ -5,6 +5,8 @@
 
 The caller takes the name between `Ready` and `Begin`, and releases it between `Finished` and `Dismiss`. If the channel closes anywhere
 after `Ready` without `Dismiss`, the guardian releases the name as soon as the job is over.
+
+The tags are fixed: after an upgrade, a caller that still runs starts a guardian of the new build.
 """
 
 from __future__ import annotations
@@ -22,7 +24,7 @@ from quorate.model.decoding import decoded
 _FRAME_BYTES_MAX = 16 * 1024 * 1024  # more than the kernel allows for a command line with its environment
 
 
-class Order(msgspec.Struct, frozen=True, kw_only=True, tag=True):
+class Order(msgspec.Struct, frozen=True, kw_only=True, tag="Order"):
     """What to guard: either a `command` with its `environment`, or a block of the program `caller`.
 
     `fork_pipe` is the read end of a pipe whose write end the program and its forks have open."""
@@ -36,24 +38,24 @@ class Order(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     fork_pipe: int | None = None
 
 
-class Ready(msgspec.Struct, frozen=True, kw_only=True, tag=True):
+class Ready(msgspec.Struct, frozen=True, kw_only=True, tag="Ready"):
     """The guardian is out of reach of signals for the caller's process group. `main_pid` will run the command."""
 
     pid: int
     main_pid: int
 
 
-class Begin(msgspec.Struct, frozen=True, tag=True):
+class Begin(msgspec.Struct, frozen=True, tag="Begin"):
     """The caller has the name. It stays taken at least until `keep_until`, in seconds of CLOCK_BOOTTIME."""
 
     keep_until: float
 
 
-class BlockLeft(msgspec.Struct, frozen=True, tag=True):
+class BlockLeft(msgspec.Struct, frozen=True, tag="BlockLeft"):
     """The program has left its `with` block."""
 
 
-class Finished(msgspec.Struct, frozen=True, kw_only=True, tag=True):
+class Finished(msgspec.Struct, frozen=True, kw_only=True, tag="Finished"):
     """The command has exited, or the block was left."""
 
     returncode: int = 0  # negative for a signal
@@ -62,7 +64,7 @@ class Finished(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     has_leftovers: bool = False  # processes of the job still run, so the guardian will release the name
 
 
-class Dismiss(msgspec.Struct, frozen=True, tag=True):
+class Dismiss(msgspec.Struct, frozen=True, tag="Dismiss"):
     """The name is released, or was never taken."""
 
 

@@ -222,7 +222,8 @@ def test_a_wrong_key_is_told_as_such(tmp_path: Path) -> None:
     played(tmp_path, case)
 
 
-def test_it_says_what_is_in_the_way(tmp_path: Path) -> None:
+def test_it_says_what_is_in_the_way(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("quorate.host.builds.pin", lambda: "")  # it would pin the process that runs the tests
     key = tmp_path / "remotekey"
     command = ["--key", str(key), "--run-dir", str(tmp_path / "run"), "--address", "127.0.0.1"]
 

@@ -1,0 +1,204 @@
+"""Pins a long-running process to a copy of the installed package, so that an upgrade cannot mix its modules with newer files.
+
+Each build is copied once, by the first process that needs it, and deleted when a later build is copied and no process uses it any more.
+`quorate._build` has the layout, and docs/decisions/0610-a-node-runs-from-a-copy-of-its-build.md the reasons.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import ctypes
+import errno
+import fcntl
+import hashlib
+import os
+import shutil
+import stat
+import sys
+import sysconfig
+from collections.abc import Iterator
+from pathlib import Path
+from types import ModuleType
+
+from quorate import _build
+
+FREE_BYTES_MIN = 256 * 1024 * 1024  # a copy takes about 30 MB, and must not take the last space from the node's state
+_BYTECODE = "__pycache__"
+_UNFINISHED = "unfinished"
+# A read-only installation, a user who may not write there, or no site-packages: nothing that the administrator should fix.
+_NOT_WRITABLE = (errno.EROFS, errno.EACCES, errno.EPERM, errno.ENOTDIR)
+_MAIN = """\
+import os, runpy, sys
+from quorate import _build
+
+if os.access(os.path.join(sys.path[0], _build.LOCK), os.R_OK):  # an unprivileged process relies on its parent's lock
+    _build.hold(sys.path[0])
+runpy.run_module(sys.argv.pop(1), run_name="__main__", alter_sys=True)
+"""
+
+
+def pin() -> str:
+    """Import quorate only from a copy of the installed build from now on, also in forks and in programs started by `python.module`.
+
+    If there can be no copy, the process continues on the installed files. Returns a warning for the log, or "".
+    """
+    if _build.pinned_copy() is not None:
+        return ""
+    installed = Path(_build.installed_directory())
+    try:
+        copy = _held_copy(installed, _copies_directory(installed))
+    except OSError as error:
+        if error.errno in _NOT_WRITABLE:
+            return ""
+        return (
+            f"{installed} cannot be copied ({error.strerror or error}), so this process runs from the installed files; "
+            "after an upgrade, reload or restart it at once"
+        )
+    _redirect_modules(str(installed), str(copy / "quorate"))
+    return ""
+
+
+def _copies_directory(installed: Path) -> Path:
+    """Return the directory for copies. It lies in a site-packages on Python's path: whoever can write there can run code here already."""
+    if installed.parent.name in ("site-packages", "dist-packages"):
+        return installed.parent / _build.COPIES
+    site_packages = sysconfig.get_path("purelib")  # an editable installation, or PYTHONPATH
+    if site_packages not in sys.path:
+        raise NotADirectoryError(errno.ENOTDIR, "Python does not use this directory", site_packages)
+    return Path(site_packages, _build.COPIES)
+
+
+def _held_copy(installed: Path, copies: Path) -> Path:
+    """Return the copy of the installed build, locked for this process. Make it if it is missing. Raises OSError."""
+    copy = copies / _build_id(installed)
+    with contextlib.suppress(FileNotFoundError, BlockingIOError):
+        _build.hold(str(copy))
+        return copy
+    with _exclusive(copies):
+        if not (copy / _build.LOCK).exists():  # else another process was faster
+            _delete_unused(copies)
+            _make_copy(installed, copy)
+        _build.hold(str(copy))
+    return copy
+
+
+def _build_id(installed: Path) -> str:
+    """Return a name that changes whenever a file of the package is written or replaced. Hashing the contents would take too long."""
+    digest = hashlib.sha256(os.fsencode(installed))
+    for name, status in _source_files(str(installed), ""):
+        digest.update(os.fsencode(f"\0{name} {status.st_size} {status.st_mtime_ns} {status.st_ctime_ns}"))
+    return digest.hexdigest()[:16]
+
+
+def _source_files(directory: str, prefix: str) -> Iterator[tuple[str, os.stat_result]]:
+    for entry in sorted(os.scandir(directory), key=lambda entry: entry.name):
+        if _is_ignored(entry.name) or entry.name == _BYTECODE:
+            continue
+        if entry.is_dir():
+            yield from _source_files(entry.path, f"{prefix}{entry.name}/")
+        else:
+            yield prefix + entry.name, entry.stat()
+
+
+def _is_ignored(name: str) -> bool:
+    """Return whether a file is an editor's, or bytecode that Python is still writing."""
+    return name.startswith(".") or ".pyc." in name
+
+
+@contextlib.contextmanager
+def _exclusive(copies: Path) -> Iterator[None]:
+    """Be the only process that makes or deletes copies. Other users cannot open the lock, so they cannot delay a node's start."""
+    with contextlib.suppress(FileExistsError):
+        copies.mkdir(mode=0o755)
+        copies.chmod(0o755)
+        _copy_owner(copies.parent.stat(), copies)
+    descriptor = os.open(copies / _build.LOCK, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
+    try:
+        _copy_owner(copies.stat(), copies / _build.LOCK)
+        fcntl.flock(descriptor, fcntl.LOCK_EX)
+        yield
+    finally:
+        os.close(descriptor)
+
+
+def _delete_unused(copies: Path) -> None:
+    """Delete the copies that no process holds, and what a crash has left of others."""
+    for copy in [path for path in copies.iterdir() if path.is_dir()]:
+        try:
+            with open(copy / _build.LOCK, "rb") as lock:
+                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                (copy / _build.LOCK).unlink()  # without its lock a directory no longer counts as a copy
+        except (BlockingIOError, PermissionError):
+            continue  # it is in use, or another user's
+        except FileNotFoundError:
+            pass
+        shutil.rmtree(copy)
+
+
+def _make_copy(installed: Path, copy: Path) -> None:
+    """Copy the package completely or not at all, even if the node is fenced meanwhile. Raises OSError."""
+    if shutil.disk_usage(copy.parent).free < FREE_BYTES_MIN:
+        raise OSError(errno.ENOSPC, f"less than {FREE_BYTES_MIN // 1024**2} MB are free in {copy.parent}")
+    unfinished = copy.with_name(_UNFINISHED)
+    try:
+        unfinished.mkdir(mode=0o700)
+        _copy_tree(str(installed), str(unfinished / "quorate"))
+        if _build_id(installed) != copy.name:
+            raise OSError(errno.EBUSY, "its files changed meanwhile")
+        for name, content, mode in (
+            ("__main__.py", _MAIN.encode(), 0o644),
+            (_build.ORIGIN, os.fsencode(installed), 0o644),
+            (_build.LOCK, b"", 0o600),
+        ):
+            (unfinished / name).write_bytes(content)
+            (unfinished / name).chmod(mode)
+        _copy_owner(copy.parent.stat(), unfinished)
+        _copy_owner(copy.parent.stat(), unfinished / _build.LOCK)
+        unfinished.chmod(0o755)
+        _sync_file_system(unfinished)
+        unfinished.rename(copy)
+    except OSError:
+        shutil.rmtree(unfinished, ignore_errors=True)  # what stays is deleted before the next copy
+        raise
+
+
+def _copy_tree(source: str, target: str) -> None:
+    """Copy a directory with its owners and times, which keep the bytecode valid. Nobody but the owner may write to the copy."""
+    status = os.stat(source)
+    if stat.S_ISDIR(status.st_mode):
+        os.mkdir(target, 0o700)
+        for name in os.listdir(source):
+            if not _is_ignored(name):
+                _copy_tree(f"{source}/{name}", f"{target}/{name}")
+    else:
+        shutil.copyfile(source, target)
+        os.utime(target, ns=(status.st_atime_ns, status.st_mtime_ns))
+    os.chmod(target, status.st_mode & 0o755)
+    _copy_owner(status, target)
+
+
+def _copy_owner(original: os.stat_result, path: str | Path) -> None:
+    """If root runs from a user's installation, let that user own the copy too, so that they can still delete the installation."""
+    if os.geteuid() == 0 != original.st_uid:
+        os.chown(path, original.st_uid, original.st_gid, follow_symlinks=False)
+
+
+def _sync_file_system(path: Path) -> None:
+    """Flush the file system of `path`, and no other. One call is much faster than an fsync for each of 2,500 files."""
+    descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    try:
+        if ctypes.CDLL(None, use_errno=True).syncfs(descriptor):
+            raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+    finally:
+        os.close(descriptor)
+
+
+def _redirect_modules(installed: str, copied: str) -> None:
+    """Point the modules that are loaded already at the copy. Python looks for a submodule in its package's `__path__`."""
+    for module in list(sys.modules.values()):
+        file = vars(module).get("__file__") if isinstance(module, ModuleType) else None
+        if not file or not os.path.abspath(file).startswith(f"{installed}/"):
+            continue
+        module.__file__ = copied + os.path.abspath(file).removeprefix(installed)
+        if "__path__" in vars(module):
+            module.__path__[:] = [os.path.dirname(module.__file__)]
