@@ -13,6 +13,7 @@ import pytest
 
 from quorate.lab import needs
 from quorate.tools.monitor import output_schema
+from tests import REPO_ROOT
 from tests.long import is_long
 from tests.sharing import Sharing
 
@@ -32,6 +33,14 @@ hypothesis.settings.register_profile(
     "fuzz", deadline=None, max_examples=5000, print_blob=True, suppress_health_check=SLOW
 )
 hypothesis.settings.load_profile("default")
+# A failed assertion in a shared module shows its values, as one in a test file does.
+pytest.register_assert_rewrite(
+    *(
+        ".".join(file.relative_to(REPO_ROOT).with_suffix("").parts)
+        for pattern in ("*_helpers.py", "*_cases.py")
+        for file in (REPO_ROOT / "tests").rglob(pattern)
+    )
+)
 
 
 @pytest.fixture(autouse=True, scope="session")

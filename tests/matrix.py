@@ -27,7 +27,7 @@ from tests.console.standin import StandIn, application
 from tests.unit.console.asking import ask
 from tests.unit.core.doctor import clusters
 from tests.unit.core.doctor.states import NOW, State
-from tests.unit.core.doctor.test_verdict import MATRIX
+from tests.unit.core.doctor.verdict_helpers import MATRIX
 
 _PRESENCES = {
     "online": "is up",

@@ -14,8 +14,8 @@ from quorate.lab import Laboratory
 from quorate.lab.stacks import QuorateStack
 from quorate.lab.stacks.quorate import BIN
 
-from .test_mixed_versions import NEW_START, OLD_START, TOP
-from .test_mixed_versions import START as BOOT
+from .mixed_versions_helpers import NEW_START, OLD_START, TOP
+from .mixed_versions_helpers import START as BOOT
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.soak]  # `make soak-links`
 

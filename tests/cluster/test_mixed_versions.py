@@ -12,16 +12,12 @@ import pytest
 from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import FLOATING, QuorateStack
-from quorate.lab.stacks.quorate import BIN
 
-from .daily_cluster import ADDRESS, BASE, NODES, SETTINGS, Daily, told
+from .daily_cluster import ADDRESS, BASE, NODES, Daily, told
+from .mixed_versions_helpers import NEW_START, OLD_START, START, TOP
 
 pytestmark = pytest.mark.namespaces
 OLD = "b1b848a"
-TOP = Path(__file__).parents[2]
-START = "/etc/quorate/start"
-NEW_START = f'exec {BIN}/quorate run --config {SETTINGS} "$@"\n'
-OLD_START = f'PYTHONPATH={{old}}/src exec {BIN}/python -Pm quorate.command run --config {SETTINGS} "$@"\n'
 
 
 class Mixed(Daily):

@@ -11,8 +11,8 @@ from quorate.model.messages import protocol
 from quorate.model.messages.rights import ROWS, Share
 from tests.recipes import HARM, PROMISED, reader, recipes
 
+from .access_helpers import agreed, as_user, is_refused, samples  # noqa: F401 - a fixture
 from .people import PeopleCluster
-from .test_access import agreed, as_user, is_refused, samples  # noqa: F401 - a fixture
 
 pytestmark = pytest.mark.namespaces
 

@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.contract.test_late_imports import OLD
+from tests.contract.late_imports_helpers import OLD
 
 from .daily_cluster import told
-from .test_store_upgraded import NODES, TOP, Pair
+from .store_upgraded_helpers import NODES, TOP, Pair
 
 pytestmark = pytest.mark.namespaces
 

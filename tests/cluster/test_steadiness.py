@@ -2,11 +2,7 @@
 
 from __future__ import annotations
 
-import os
-import subprocess
-import sys
 import time
-from collections.abc import Iterator
 
 import pytest
 
@@ -15,25 +11,14 @@ from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import FLOATING, QuorateStack, web_server_files
 from quorate.lab.stacks.configuration import WEB_RESOURCES, web
 
+from .steadiness_helpers import MINUTES, busy_cores  # noqa: F401 - fixtures
+
 pytestmark = [pytest.mark.namespaces, pytest.mark.soak]
 
 NODES = ("n1", "n2", "n3")
-MINUTES = float(os.environ.get("QUORATE_SOAK_MINUTES", "10"))
 
 
-@pytest.fixture
-def busy_cores() -> Iterator[None]:
-    count = (os.cpu_count() or 1) * 2
-    loops = [subprocess.Popen([sys.executable, "-c", "while True: pass"]) for _ in range(count)]
-    try:
-        yield
-    finally:
-        for loop in loops:
-            loop.kill()
-            loop.wait()
-
-
-def test_no_false_loss_of_membership(busy_cores: None) -> None:
+def test_no_false_loss_of_membership(busy_cores: None) -> None:  # noqa: F811
     stack = QuorateStack()
     if problem := stack.missing():
         pytest.skip(problem)

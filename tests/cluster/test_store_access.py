@@ -7,8 +7,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from .test_store import Nodes, two_nodes
-from .test_store_refusals import PATRONI, says
+from .store_helpers import Nodes, two_nodes
+from .store_refusals_helpers import PATRONI, says
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.soak]
 AS_READER = "runuser -u reader --"

@@ -9,8 +9,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from tests.cluster.test_store import Nodes, two_nodes
-from tests.contract.test_claim_jobs import QUORATE, WORKER, crontab_command
+from tests.cluster.store_helpers import Nodes, two_nodes
+from tests.contract.claim_jobs_helpers import QUORATE, WORKER, crontab_command
 from tests.waiting import until
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.soak]

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.cluster.test_store import Nodes, two_nodes
+from tests.cluster.store_helpers import Nodes, two_nodes
 from tests.waiting import until
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.soak]

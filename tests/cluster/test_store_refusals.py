@@ -7,21 +7,11 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.waiting import until
-
-from .test_store import WIN, Nodes, two_nodes
+from .store_helpers import WIN, Nodes, two_nodes
+from .store_refusals_helpers import PATRONI, says
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.soak]
 FILES = "/var/lib/quorate/store"
-PATRONI = """
-import os
-from quorate.model.store import requests
-from quorate.model.store.entries import Put, Transaction
-from quorate.tools.store.client import StoreConnection
-with StoreConnection(os.environ) as store:
-    keys = (Put(b"/service/main/initialize", b"7"), Put(b"/service/main/config", b'{"retry_timeout": 3}'))
-    assert store.ask(requests.Do(Transaction((), keys))).succeeded
-"""
 CROWD = """
 import os, subprocess
 from quorate.model.access.table import CONNECTIONS, STORE
@@ -43,18 +33,6 @@ def nodes(pair: Nodes) -> Nodes:
     for node in ("n1", "n2"):
         says(pair, node, "quorate store status", 0, "works on n1 and n2" if node == "n1" else "works on n2 and n1")
     return pair
-
-
-def says(nodes: Nodes, node: str, command: str, code: int | None, words: str = "") -> None:
-    """Sooner or later. `code` None: any."""
-    last = (0, "")
-
-    def is_said() -> bool:
-        nonlocal last
-        last = nodes.on(node, "sh", "-c", command)
-        return code in (None, last[0]) and words in " ".join(last[1].split())
-
-    until(is_said, lambda: f"{node}: {command}: {last}")
 
 
 def test_a_port_in_use_is_named_and_taken_when_it_is_free(nodes: Nodes) -> None:

@@ -7,7 +7,7 @@ from lxml import etree
 
 from quorate.core.scheduler import unpack
 from tests.conformance.shared import recorded
-from tests.unit.tools.test_nearby import NOW, places
+from tests.unit.tools.nearby_helpers import NOW, places
 
 
 def test_a_narrowed_cib_gives_the_same_places_in_recorded_clusters() -> None:

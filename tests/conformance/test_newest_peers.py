@@ -18,7 +18,7 @@ from lxml import etree
 
 from quorate.model.cib.grammar import SCHEMA_NAMES
 from quorate.tools.monitor import output_schema
-from tests.property import test_commands_peer as commands
+from tests.property import commands_peer_helpers as commands
 from tests.waiting import PATIENCE_SECONDS
 
 PAGE = Path(__file__).resolve().parents[2] / "docs/compatibility.md"

@@ -30,7 +30,7 @@ from tests.unit.core.alerts.sinks import HttpSink, SmtpSink, running
 from tests.waiting import PATIENCE_SECONDS, wait_ns
 
 from .real_engines import RealCluster
-from .test_whole_nodes import STALL_MS, WholeNode, until
+from .whole_nodes_helpers import STALL_MS, WholeNode, until
 
 PROBE = Path("/usr/lib/ocf/resource.d/heartbeat/Dummy")
 pytestmark = pytest.mark.skipif(not PROBE.exists(), reason="needs ocf:heartbeat:Dummy: apt-get install resource-agents")

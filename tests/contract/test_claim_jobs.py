@@ -7,7 +7,6 @@ from __future__ import annotations
 import contextlib
 import os
 import pty
-import re
 import shlex
 import signal
 import subprocess
@@ -18,13 +17,12 @@ from pathlib import Path
 import pytest
 
 from quorate.model.store import requests as rq
-from tests.unit.tools.store.test_claim_command import Played, guardians
+from tests.unit.tools.store.claim_command_helpers import Played, guardians
 from tests.waiting import PATIENCE_SECONDS, until
 
+from .claim_jobs_helpers import QUORATE, WORKER, crontab_command
+
 soak = pytest.mark.soak
-QUORATE = str(Path(sys.executable).parent / "quorate")
-PAGE = Path(__file__).resolve().parents[2] / "docs" / "store.md"
-WORKER = "echo $$ >pid.new; mv pid.new pid; while [ -e alive ]; do sleep 0.05; done\n"  # it runs until the test deletes `alive`
 
 
 class Node:
@@ -97,13 +95,6 @@ def node(tmp_path: Path) -> Iterator[Node]:
         process.wait()
     until(lambda: not guardians(made.directory), "no guardian is left")
     made.store.listener.close()
-
-
-def crontab_command() -> str:
-    """Return the command of the manual's crontab line."""
-    (command,) = re.findall(r"^0 3 \* \* \* (.*)$", PAGE.read_text(), re.MULTILINE)
-    assert "%" not in command, "cron would make a line break of it"
-    return str(command)
 
 
 def test_a_daemon_keeps_the_name_but_not_the_caller_or_its_pipe(node: Node) -> None:

@@ -11,8 +11,7 @@ from quorate.model.engine import group
 from tests.waiting import PATIENCE_SECONDS
 
 from . import real_corosync
-from .real_corosync import CorosyncChanges
-from .test_changes import (  # noqa: F401 - collected here too, with this module's driver
+from .changes_cases import (  # noqa: F401 - collected here too, with this module's driver
     TRIO,
     Talk,
     answers,
@@ -23,6 +22,7 @@ from .test_changes import (  # noqa: F401 - collected here too, with this module
     test_running_engines_take_a_changed_token,
     test_settings_of_the_past_or_without_this_node_change_nothing,
 )
+from .real_corosync import CorosyncChanges
 
 _MISSING = real_corosync.missing()
 pytestmark = pytest.mark.skipif(bool(_MISSING), reason=_MISSING or "-")

@@ -13,9 +13,7 @@ from quorate.model.engine import group
 from quorate.model.files import authkey
 
 from . import real_corosync
-from .real_corosync import CorosyncDriver
-from .real_engines import PATIENCE_SECONDS
-from .test_engine_contract import (  # noqa: F401 - collected here too, with this module's driver
+from .engine_contract_cases import (  # noqa: F401 - collected here too, with this module's driver
     NODES,
     TOKEN,
     TOKEN_MS,
@@ -40,6 +38,8 @@ from .test_engine_contract import (  # noqa: F401 - collected here too, with thi
     trio,
     views,
 )
+from .real_corosync import CorosyncDriver
+from .real_engines import PATIENCE_SECONDS
 
 _MISSING = real_corosync.missing()
 pytestmark = pytest.mark.skipif(bool(_MISSING), reason=_MISSING or "-")

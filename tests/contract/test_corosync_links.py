@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from tests.cluster.test_steadiness import MINUTES, busy_cores  # noqa: F401 - a fixture
+from tests.cluster.steadiness_helpers import MINUTES, busy_cores  # noqa: F401 - a fixture
 from tests.waiting import until
 
 from . import real_corosync

@@ -12,7 +12,7 @@ from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.ids import ViewId
 
-from .test_late_imports import modules_of, output_of
+from .late_imports_helpers import modules_of, output_of
 
 ECHO = """
 import importlib, sys

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import importlib.util
 import io
-import os
 import subprocess
 import sys
 from pathlib import Path
@@ -18,14 +17,8 @@ from quorate.console.proving.task import Task
 from quorate.console.proving.worker import TaskUnpickler
 from quorate.model.settings import Settings
 
-TOP = Path(__file__).resolve().parents[2]
-OLD, NEWER, LAST = "4089d070", "dc975d0e", "57665f1d"
-RELEASED = "f90bde2e"
-OF_THE_COURIER = {  # it is started again; a drill or an update asks it
-    OLD: {},  # no release loads its former modules late
-    NEWER: {"quorate.peer_requests.answers": "AnswerSocket", "quorate.peer_requests.readiness": "could_start"},
-}
-OF_THE_COURIER[LAST] = OF_THE_COURIER[RELEASED] = OF_THE_COURIER[NEWER]
+from .late_imports_helpers import LAST, NEWER, OF_THE_COURIER, OLD, RELEASED, TOP, modules_of, output_of
+
 LATE = {
     "quorate.host.alerts.receiver": "run",  # the receiver of answers is started again
     "quorate.host.remote.calls": "Calls",  # the first remote node is configured
@@ -115,23 +108,6 @@ arbiters = [{ name = "router", kind = "reference", options = { addresses = ["10.
 @pytest.fixture(scope="module")
 def old(tmp_path_factory: pytest.TempPathFactory) -> str:
     return modules_of(OLD, tmp_path_factory.mktemp("old"))
-
-
-def modules_of(release: str, place: Path) -> str:
-    """The directory with the modules of a release."""
-    archive = subprocess.run(["git", "-C", str(TOP), "archive", release, "src"], capture_output=True, check=False)
-    if archive.returncode:
-        pytest.skip(f"the history of this checkout has no commit {release}: git fetch --unshallow")
-    subprocess.run(["tar", "-x", "-C", str(place)], input=archive.stdout, check=True)
-    return str(place / "src")
-
-
-def output_of(script: str, *words: str, **variables: str) -> bytes:
-    done = subprocess.run(
-        [sys.executable, "-BPc", script, *words], env={**os.environ, **variables}, capture_output=True, check=False
-    )
-    assert done.returncode == 0, done.stderr.decode()
-    return done.stdout
 
 
 @pytest.mark.parametrize("release", [OLD, NEWER, LAST, RELEASED])

@@ -24,7 +24,7 @@ from tests.waiting import PATIENCE_SECONDS, until
 
 from .lock_history import double_belief, first_impossible
 from .lock_service import LockServiceProcess
-from .test_lock_service import record
+from .lock_service_helpers import record
 
 pytestmark = pytest.mark.skipif(
     shutil.which("etcd") is None, reason="etcd is not installed: apt-get install etcd-server"

@@ -2,114 +2,16 @@
 
 from __future__ import annotations
 
-import asyncio
-import json
-import random
-import shutil
-import subprocess
 from pathlib import Path
 
 import msgspec
 import pytest
 
-from quorate.host import clock
-from quorate.host.arbiters import tls
-from quorate.host.arbiters.http import HttpClient, HttpError
-from quorate.model.ids import SECOND
-
 from .lock_history import Call, Restart, double_belief, first_impossible, owners_of_tokens
-from .lock_service import LockServiceProcess
+from .lock_service_helpers import LOCKS, OUTCOMES, Recorder, outcomes_of, record
 
 MS = 1_000_000
-CLIENTS = tuple(f"c{number}" for number in range(8))
-LOCKS = {"web": 1_500, "db": 500}  # name -> lease in ms
 
-
-class Recorder:
-    """One client: asks at random as a client would, and notes what it was told. It can only go on from what it knows."""
-
-    def __init__(self, service: LockServiceProcess, name: str, seed: int, leases: dict[str, int]) -> None:
-        assert service.certificate is not None
-        self.name = name
-        self.random = random.Random(f"{seed} {name}")
-        self.http = HttpClient(service.url, tls.client_context(str(service.certificate)))
-        self.headers = {"Authorization": f"Bearer {service.tokens[name]}", "Content-Type": "application/json"}
-        self.leases = leases
-        self.tokens = dict.fromkeys(leases, 0)
-        self.calls: dict[str, list[Call]] = {lock: [] for lock in leases}
-
-    async def ask(self, lock: str, operation: str) -> None:
-        body = {"operation": operation, "ttl_ms": self.leases[lock], "token": self.tokens[lock]}
-        called = clock.now()
-        outcome, told, holder = "none", 0, ""
-        try:
-            async with asyncio.timeout(2):
-                answer = await self.http.ask("POST", f"/v1/locks/{lock}", self.headers, json.dumps(body).encode())
-            if answer.status in (200, 409):
-                found = json.loads(answer.body)
-                outcome, told, holder = found["outcome"], found["token"], found["owner"]
-            else:
-                assert answer.status == 503, answer.body
-        except (OSError, HttpError):
-            await asyncio.sleep(0.02)
-        self.calls[lock].append(
-            Call(
-                client=self.name,
-                operation=operation,
-                called=called,
-                returned=clock.now(),
-                outcome=outcome,
-                ttl_ms=self.leases[lock],
-                token=self.tokens[lock],
-                told=told,
-                holder=holder,
-            )
-        )
-        if outcome == "granted":
-            self.tokens[lock] = told
-        elif outcome in ("lost", "released", "free"):
-            self.tokens[lock] = 0
-
-    async def work(self, over: asyncio.Event) -> None:
-        while not over.is_set():
-            lock = self.random.choice([*self.leases])
-            if self.tokens[lock]:
-                operation = self.random.choices(("renew", "release", "acquire"), (10, 4, 1))[0]
-                pause = self.random.choice((0.0, 0.02, 0.1, 0.3, 1.0))
-            else:
-                operation, pause = "acquire", self.random.uniform(0, 0.15)
-            await asyncio.sleep(pause)
-            await self.ask(lock, operation)
-        self.http.close()
-
-
-async def trouble(service: LockServiceProcess, rounds: int, seconds: float, seed: int) -> list[Restart]:
-    """kill -9 and start again, with a boot clock that has stepped."""
-    steps, chance = (0, 86_400, 3, 1_000_000, 60), random.Random(seed)
-    restarts = []
-    for number in range(rounds):
-        await asyncio.sleep(seconds * chance.uniform(0.6, 1.4))
-        service.kill()
-        ended = clock.now()
-        offset = steps[number % len(steps)]
-        before = (
-            ("unshare", "--time", "--boottime", str(offset), "--fork", "--kill-child") if _may_step() and offset else ()
-        )
-        await asyncio.to_thread(service.start, *before)
-        restarts.append(Restart(ended=ended, began=clock.now()))
-    return restarts
-
-
-def _may_step() -> bool:
-    """Whether this machine lets us give a process another boot clock (a time namespace)."""
-    if shutil.which("unshare") is None:
-        return False
-    probe = ["unshare", "--time", "--boottime", "60", "--fork", "true"]
-    return subprocess.run(probe, capture_output=True, check=False).returncode == 0
-
-
-OUTCOMES = {"granted", "held", "released"}  # without these a history shows little
-PATIENCE_NS = 60 * SECOND
 
 FORGETFUL = """
 import sys
@@ -121,41 +23,6 @@ LockTable.__init__ = forgetful
 from quorate.cli.quorate_arbiter import main
 main(sys.argv[1:])
 """
-
-
-def record(
-    directory: Path,
-    *,
-    rounds: int,
-    seconds: float,
-    seed: int,
-    program: str = "",
-    top: str = "ttl_max_ms = 2000",
-    leases: dict[str, int] = LOCKS,
-) -> tuple[list[Recorder], list[Restart]]:
-    """Clients ask from before the first kill until some time after the last restart, however long a restart takes here."""
-
-    async def all_of_it(service: LockServiceProcess) -> tuple[list[Recorder], list[Restart]]:
-        recorders = [Recorder(service, name, seed, leases) for name in CLIENTS]
-        over = asyncio.Event()
-        working = [asyncio.create_task(each.work(over)) for each in recorders]
-        restarts = await trouble(service, rounds, seconds, seed)
-        await asyncio.sleep(seconds)
-        end = clock.now() + PATIENCE_NS
-        while not OUTCOMES <= outcomes_of(recorders) and clock.now() < end:
-            await asyncio.sleep(seconds)
-        over.set()
-        await asyncio.gather(*working)
-        return recorders, restarts
-
-    with LockServiceProcess(directory, CLIENTS, top=top) as service:
-        service.program = program
-        service.start()
-        return asyncio.run(all_of_it(service))
-
-
-def outcomes_of(recorders: list[Recorder]) -> set[str]:
-    return {call.outcome for each in recorders for calls in each.calls.values() for call in calls}
 
 
 def examine(recorders: list[Recorder], restarts: list[Restart]) -> None:

@@ -23,7 +23,7 @@ from quorate.model.messages.protocol import OpenQuestion, StatusReply
 from tests.build import monitored
 from tests.unit.console import clusters
 from tests.unit.console.clusters import CHANGED_AT, DRBD, HEALTHY, NODE_LOST, STOPPED, facts
-from tests.unit.core.doctor.test_verdict import MATRIX
+from tests.unit.core.doctor.verdict_helpers import MATRIX
 from tests.waiting import until
 
 from . import prometheus

@@ -22,8 +22,8 @@ from quorate.model.files import authkey
 from quorate.model.ids import MILLISECOND
 from tests.waiting import PATIENCE_SECONDS
 
+from .engine_contract_cases import silences
 from .real_engines import RealCluster, RealNode
-from .test_engine_contract import silences
 
 
 def members(cluster: RealCluster, *numbers: int) -> bool:

@@ -15,7 +15,7 @@ from tests.unit.store.alone import ME, Client, coded
 from tests.waiting import until
 
 from .real_engines import RealCluster
-from .test_whole_nodes import STALL_MS, WholeNode
+from .whole_nodes_helpers import STALL_MS, WholeNode
 
 KEY = "/service/main/leader"
 

@@ -19,8 +19,8 @@ from quorate.model.settings import Quorum, Settings
 from quorate.model.settings.corosync_change import plan
 
 from . import real_corosync
+from .engine_contract_cases import TOKEN, TOKEN_MS, views
 from .real_corosync import ARBITER, PATH, CorosyncDriver, run
-from .test_engine_contract import TOKEN, TOKEN_MS, views
 
 _MISSING = real_corosync.missing()
 pytestmark = pytest.mark.skipif(bool(_MISSING), reason=_MISSING or "-")

@@ -13,8 +13,8 @@ from hypothesis import given, settings
 from lxml import etree
 
 from quorate.model.cib import Cib, diff, patch, query
+from tests.property.cib_operations_helpers import plain
 from tests.property.cib_strategies import ESCAPED_VALUES, PLAIN_VALUES, documents
-from tests.property.test_cib_operations import plain
 
 pytestmark = pytest.mark.skipif(
     shutil.which("crm_diff") is None or shutil.which("cibadmin") is None,

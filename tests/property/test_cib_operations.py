@@ -7,19 +7,11 @@ from hypothesis import event, given
 from lxml import etree
 
 from quorate.model.cib import Cib, CibError, Edit, Operation, apply, diff, patch, validate
-from quorate.model.cib.document import Element, Index, identity
+from quorate.model.cib.document import Index, identity
 from quorate.model.cib.patchset import reconcile
 from tests.examples import at_least
+from tests.property.cib_operations_helpers import plain
 from tests.property.cib_strategies import documents, operations
-
-
-def plain(cib: Cib) -> object:
-    """The document as nested values; the order of attributes does not count."""
-
-    def walk(element: Element) -> object:
-        return (str(element.tag), dict(element.attrib), element.text or "", [walk(child) for child in element])
-
-    return walk(cib.root)
 
 
 def fresh_index(cib: Cib) -> tuple[Index, Index]:

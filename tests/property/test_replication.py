@@ -7,7 +7,7 @@ import random
 import pytest
 
 from tests.unit.core.replication.bus import Bus, change
-from tests.unit.core.replication.test_machine import digests, options
+from tests.unit.core.replication.machine_helpers import digests, options
 
 
 @pytest.mark.parametrize("seed", range(20))

@@ -17,7 +17,7 @@ from lxml import etree
 from quorate.core.scheduler import schedule
 from quorate.model.graph import ActionKind
 from tests.property.cluster_shapes import shaped
-from tests.property.test_scheduler import NOW, cluster, disturbed, settled
+from tests.property.scheduler_helpers import NOW, cluster, disturbed, settled
 from tests.waiting import PATIENCE_SECONDS
 
 PEER = "/usr/sbin/crm_simulate"

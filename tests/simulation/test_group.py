@@ -9,7 +9,7 @@ import pytest
 
 from quorate.core.messaging.interface import PacketReceived, SendPacket
 from quorate.model.engine import group, wire
-from quorate.model.ids import MILLISECOND, SECOND, NodeId
+from quorate.model.ids import SECOND, NodeId
 from quorate.model.words.reports import sentence
 from quorate.simulation.campaigns.group.cluster import GroupCluster
 from quorate.simulation.campaigns.group.mutants import MUTANTS, GroupMutant
@@ -17,6 +17,7 @@ from quorate.simulation.campaigns.group.run import run_group
 from quorate.simulation.campaigns.group.token import run_token
 
 from . import hash_seeds
+from .group_helpers import diagnoses, listened, settle_ms, together
 
 FIRST = 7  # seeds 3 and 4 alone would take half of the time: a flood among eight nodes
 SEEDS = int(os.environ.get("QUORATE_GROUP_SEEDS", "1"))
@@ -69,19 +70,6 @@ def test_a_token_that_adapts_loses_nobody_who_runs(seed: int) -> None:
 def test_the_same_seed_gives_the_same_trace_under_any_hash_seed() -> None:
     program = "from quorate.simulation.campaigns.group.run import run_group; r = run_group(5, 5); print(r.digest, r.steps, r.views)"
     assert len(hash_seeds.outputs(program)) == 1
-
-
-def together(nodes: int = 3, links: tuple[str, ...] = ("lan",), token_ms: int = 1000) -> GroupCluster:
-    cluster = GroupCluster("promises", nodes, links=links, token_ms=token_ms)
-    cluster.start()
-    assert cluster.run_while(lambda: not cluster.is_converged(), 5)
-    return cluster
-
-
-def settle_ms(cluster: GroupCluster, seconds: float = 20) -> float:
-    began = cluster.world.now
-    assert cluster.run_while(lambda: not cluster.is_converged(), seconds), cluster.checker.divergence()
-    return (cluster.world.now - began) / MILLISECOND
 
 
 def test_cold_start_takes_a_fraction_of_the_token() -> None:
@@ -290,23 +278,6 @@ def test_a_pause_shorter_than_the_token_costs_nothing() -> None:
         cluster.resume(node)
         cluster.run(2)
     assert cluster.checker.views == views
-
-
-def listened(cluster: GroupCluster, node: int) -> list[group.EngineEvent]:
-    """What the engine of a node tells its manager from now on."""
-    told: list[group.EngineEvent] = []
-    inner = cluster.nodes[node].listener
-
-    def listen(event: group.EngineEvent) -> None:
-        told.append(event)
-        inner(event)
-
-    cluster.nodes[node].listener = listen
-    return told
-
-
-def diagnoses(told: list[group.EngineEvent]) -> list[tuple[str, int | None, str | None]]:
-    return [(each.code, each.peer, each.link) for each in told if isinstance(each, group.Diagnosis)]
 
 
 def test_one_way_loss_is_diagnosed_and_ends_in_two_views() -> None:

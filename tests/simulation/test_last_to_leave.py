@@ -9,7 +9,7 @@ from quorate.simulation.campaigns.daily.configuration import Piece, document, pr
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.world import World
 
-from .test_started_anew import SETTINGS
+from .started_anew_helpers import SETTINGS
 
 
 def test_what_was_renamed_while_it_ran_is_found_and_stopped_when_both_nodes_are_back() -> None:

@@ -13,7 +13,7 @@ from quorate.model.ids import NodeId
 from quorate.simulation.campaigns.group.cluster import GroupCluster
 from quorate.simulation.campaigns.group.mtu import run_mtu
 
-from .test_group import diagnoses, listened, settle_ms, together
+from .group_helpers import diagnoses, listened, settle_ms, together
 
 SEEDS = int(os.environ.get("QUORATE_GROUP_SEEDS", "4"))
 

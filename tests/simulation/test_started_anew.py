@@ -8,23 +8,7 @@ from quorate.simulation.campaigns.daily.configuration import Piece, document, pr
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.world import World
 
-SETTINGS = """
-cluster = "shop"
-node = "n1"
-[quorum]
-two_node = true
-[[nodes]]
-name = "n1"
-id = 1
-[[nodes]]
-name = "n2"
-id = 2
-[[links]]
-name = "lan"
-kind = "udp"
-port = 5405
-addresses = { n1 = "192.0.2.1", n2 = "192.0.2.2" }
-"""
+from .started_anew_helpers import SETTINGS
 
 
 def test_a_node_that_was_stopped_and_sees_nobody_serves_nothing_and_fences_nobody() -> None:

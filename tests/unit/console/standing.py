@@ -15,8 +15,8 @@ from quorate.core import events as ev
 from quorate.model import entries
 from quorate.model.cib import operation_digest, status
 from quorate.model.messages import protocol
-from tests.unit.core.manager.test_arbitration_inputs import WithArbiters
-from tests.unit.core.manager.test_fates import Several
+from tests.unit.core.manager.arbitration_inputs_helpers import WithArbiters
+from tests.unit.core.manager.fates_helpers import Several
 
 BEGAN = 1_700_000_000
 NOBODY = 65_520  # the console has no rights of its own: it names the user for whom it asks

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import json
 from pathlib import Path
 from typing import Any
 
@@ -21,19 +20,12 @@ from quorate.model.cib import Cib
 from quorate.model.messages import protocol
 from quorate.model.zones import UTC, LocalTime
 from quorate.simulation.campaigns.life.cluster import first_settings
-from tests.unit.core.manager.test_arbitration_inputs import PERSON
+from tests.unit.core.manager.arbitration_inputs_helpers import PERSON
 
+from .acts_helpers import OPERATOR, post
 from .asking import Answer, asked
+from .reads_helpers import ROOT, app, run
 from .standing import BEGAN, Standing, cluster, live
-from .test_reads import ROOT, app, run
-
-OPERATOR = Visitor(user="root", scope="operate")
-
-
-async def post(found: LiveCluster, path: str, body: Any = None, who: Visitor = OPERATOR, **headers: str) -> Answer:
-    named = {name.replace("_", "-"): value for name, value in headers.items()}
-    data = body if isinstance(body, bytes) else b"" if body is None else json.dumps(body).encode()
-    return await asked(app(found, who), "POST", f"/api/v1{path}", headers=named, body=data)
 
 
 def cib_of(standing: Standing) -> Cib:

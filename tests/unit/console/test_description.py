@@ -16,8 +16,8 @@ from quorate.model.messages import protocol
 from tests import REPO_ROOT
 
 from .asking import asked
+from .reads_helpers import ROOT, app, get, run
 from .standing import cluster
-from .test_reads import ROOT, app, get, run
 
 DOCS = REPO_ROOT / "docs"
 NAMES = {"node": "n2", "resource": "web", "question": "none", "incident": "none", "change": "none"}

@@ -26,8 +26,8 @@ from quorate.model.words import fields_of, in_words, table
 from quorate.model.zones import UTC, LocalTime
 from tests.console.standin import StandIn
 
-from .test_pages import CHINESE, page
-from .test_readings import AT, FENCED, GONE, LOST, POWER, RUNNING, TAKEN_OVER, history, node, recorded, reply
+from .pages_helpers import CHINESE, page
+from .readings_helpers import AT, FENCED, GONE, LOST, POWER, RUNNING, TAKEN_OVER, history, node, recorded, reply
 
 AGENTS = "no route to host"  # what an agent has written
 ENGLISH = re.compile(r"[A-Za-z']{2,}(?:[ ,:;]+[a-z']{2,}){2,}")

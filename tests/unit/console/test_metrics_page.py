@@ -27,7 +27,7 @@ from quorate.tools.monitor.status import build
 from tests import REPO_ROOT
 from tests.build import monitored
 from tests.unit.core.doctor.states import AT
-from tests.unit.core.doctor.test_verdict import MATRIX
+from tests.unit.core.doctor.verdict_helpers import MATRIX
 from tests.unit.tools.printed import parse_command
 
 from . import clusters

@@ -5,7 +5,7 @@ from __future__ import annotations
 import gzip
 import json
 import re
-from urllib.parse import unquote, urlencode
+from urllib.parse import urlencode
 
 import pytest
 from lxml import etree, html
@@ -31,9 +31,9 @@ from tests.console import samples
 from tests.console.standin import TOKEN, Entrance, StandIn, application
 
 from .asking import ask
-from .test_readings import read, reply
+from .pages_helpers import CHINESE, page
+from .readings_helpers import read, reply
 
-CHINESE = {"accept-language": "zh-CN,zh;q=0.9,en;q=0.8"}
 FORM = {"content-type": "application/x-www-form-urlencoded"}
 PAGES = (
     "/",
@@ -45,17 +45,6 @@ PAGES = (
     "/proof?change=faster-checks",
     "/act/move?resource=database&node=db1",
 )
-
-
-def page(
-    cluster: StandIn, path: str, *, who: Visitor | None = None, status: int = 200, headers: dict[str, str] | None = None
-) -> html.HtmlElement:
-    app = application(cluster)
-    app.who = who or app.who
-    plain, _, query = path.partition("?")
-    answer = ask(app, "GET", f"{unquote(plain)}?{query}", headers=headers)
-    assert answer.status == status, answer.text
-    return html.document_fromstring(answer.text)
 
 
 def texts(tree: html.HtmlElement, path: str) -> list[str]:

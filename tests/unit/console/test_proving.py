@@ -16,9 +16,10 @@ from quorate.console.values import Fault, Proof
 from quorate.simulation.campaigns.life.cluster import first_settings
 from tests.waiting import PATIENCE_SECONDS
 
+from .acts_helpers import post
+from .asking import asked
+from .reads_helpers import ROOT, app
 from .standing import cluster, live
-from .test_acts import post
-from .test_reads import ROOT, app, asked
 
 READ = "import pickle, sys; task = pickle.load(sys.stdin.buffer); "
 FOUND = """found = b'{"faults": [{"id": "c1", "text": "%d", "kind": "node", "verdict": "survives"}]}' % (task.cib == task.present); """

@@ -6,62 +6,28 @@ import asyncio
 import json
 import threading
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 import pytest
-from starlette.applications import Starlette
 from starlette.requests import Request
-from starlette.responses import Response
-from starlette.types import ASGIApp, Receive, Scope, Send
 
 from quorate.console import manager
 from quorate.console.api.reads import events
-from quorate.console.api.routes import routes
 from quorate.console.cluster import Refused, Visitor
 from quorate.console.live.workers import WAITING_MAX
 from quorate.console.manager import LiveCluster
 from quorate.console.values import Standby
-from quorate.console.web.page import refusal
 from quorate.core import events as ev
 from quorate.model.engine import group
 from quorate.model.messages import protocol
-from tests.unit.core.manager.test_arbitration_inputs import LOCK, PERSON
+from tests.unit.core.manager.arbitration_inputs_helpers import LOCK, PERSON
 from tests.waiting import PATIENCE_SECONDS
 
 from .asking import Answer, asked
-from .standing import Standing, cluster, live
-
-ROOT = Visitor(user="root", scope="configure")
-
-
-async def _refused(request: Request, error: Exception) -> Response:
-    assert isinstance(error, Refused)
-    return refusal(request, error)
-
-
-def app(found: LiveCluster, who: Visitor = ROOT) -> ASGIApp:
-    """The API as behind the door."""
-    inner = Starlette(routes=routes(found), exception_handlers={Refused: _refused})
-
-    async def outer(scope: Scope, receive: Receive, send: Send) -> None:
-        scope.setdefault("state", {})["visitor"] = who
-        await inner(scope, receive, send)
-
-    return outer
-
-
-def run(standing: Standing, directory: Path, work: Callable[[LiveCluster], Awaitable[Any]]) -> Any:
-    async def inner() -> Any:
-        async with live(standing, directory) as found:
-            return await work(found)
-
-    return asyncio.run(inner())
-
-
-def get(standing: Standing, directory: Path, path: str, who: Visitor = ROOT, **headers: str) -> Answer:
-    return run(standing, directory, lambda found: asked(app(found, who), "GET", f"/api/v1{path}", headers=headers))  # type: ignore[no-any-return]
+from .reads_helpers import ROOT, app, get, run
+from .standing import cluster
 
 
 def test_the_status_of_a_cluster_that_works(tmp_path: Path) -> None:

@@ -11,8 +11,8 @@ import pytest
 
 from quorate.console.actions.changes import StagedStore
 
+from .reads_helpers import ROOT
 from .standing import cluster, live
-from .test_reads import ROOT
 
 # as commit 5b4a6787 writes it; the last line was cut off
 FORMAT_1 = b"""quorate-staged 1

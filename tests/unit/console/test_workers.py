@@ -18,8 +18,8 @@ from quorate.console.live.workers import Workers
 from quorate.tools.failure import CommandFailed
 from tests.waiting import PATIENCE_SECONDS
 
+from .reads_helpers import ROOT
 from .standing import cluster, live
-from .test_reads import ROOT
 
 
 def endless(path: str) -> None:

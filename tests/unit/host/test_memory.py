@@ -3,23 +3,19 @@
 from __future__ import annotations
 
 import ctypes
-import os
 import subprocess
 import sys
-from pathlib import Path
 
 import pytest
 
 from quorate.host import memory
 from tests.waiting import PATIENCE_SECONDS
 
+from .memory_helpers import resident
+
 pytestmark = pytest.mark.skipif(
     not hasattr(ctypes.CDLL(None), "malloc_trim"), reason="this C library has no malloc_trim"
 )
-
-
-def resident() -> int:
-    return int(Path("/proc/self/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE")
 
 
 def test_free_pages_go_back_though_later_ones_are_in_use() -> None:
@@ -34,7 +30,7 @@ def test_free_pages_go_back_though_later_ones_are_in_use() -> None:
 
 PROGRAM = """
 import time
-from tests.unit.host.test_memory import resident
+from tests.unit.host.memory_helpers import resident
 from tests.waiting import until
 from quorate.host import memory
 

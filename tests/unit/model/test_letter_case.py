@@ -14,9 +14,9 @@ from quorate.model.node_names import ByNodeName, as_known
 from tests.build import device, primitive
 from tests.build import live_cib as scheduled
 from tests.unit.core.controller.rig import cib_with
-from tests.unit.core.fencing.test_fencer import lost, results, rig_with, want
+from tests.unit.core.fencing.fencer_helpers import lost, results, rig_with, want
 from tests.unit.core.manager.rig import ManagerRig
-from tests.unit.core.scheduler.test_schedule import actions
+from tests.unit.core.scheduler.schedule_helpers import actions
 
 
 def test_each_name_is_found_in_whatever_letters() -> None:

@@ -22,7 +22,7 @@ from quorate.model.messages import protocol, visits
 from quorate.model.state.console import Book, Token
 from tests.unit.console.standing import BEGAN, Standing, cluster
 from tests.unit.console.visiting import Courier
-from tests.unit.core.manager.test_arbitration_inputs import PERSON
+from tests.unit.core.manager.arbitration_inputs_helpers import PERSON
 
 NEW = b'<primitive id="new" class="ocf" provider="heartbeat" type="anything"/>'
 ADDED = protocol.CibChange(

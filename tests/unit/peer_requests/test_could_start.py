@@ -19,7 +19,7 @@ from quorate.peer_requests import readiness
 from quorate.peer_requests.work import Worker
 from quorate.tools.failure import CommandFailed
 from tests.unit.core.doctor.clusters import NOW, POWER, pair_cib, started
-from tests.unit.peer_requests.test_work import FILE
+from tests.unit.peer_requests.work_helpers import FILE
 
 pytestmark = pytest.mark.namespaces
 

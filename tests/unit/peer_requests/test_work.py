@@ -10,25 +10,7 @@ from quorate.model.settings.changes import options_set
 from quorate.peer_requests.work import Worker
 from quorate.tools.node_files import read_settings
 
-FILE = """
-cluster = "demo"
-node = "n2"
-key_file = "{home}/authkey"
-state_dir = "{home}/state"
-run_dir = "{home}/run"
-[quorum]
-two_node = true
-[[nodes]]
-name = "n1"
-id = 1
-[[nodes]]
-name = "n2"
-id = 2
-[[links]]
-name = "net0"
-kind = "udp"
-addresses = {{ n1 = "127.0.0.1", n2 = "127.0.0.2" }}
-"""
+from .work_helpers import FILE
 
 
 def test_a_file_is_edited_only_if_it_says_something_else_than_it_was_written_from(tmp_path):

@@ -4,35 +4,19 @@ from __future__ import annotations
 
 import asyncio
 import sys
-from pathlib import Path
 
 import pytest
 
 from quorate import group
 from quorate.core.store.machine import Store
-from quorate.host import places
-from quorate.host.log import Log
-from quorate.model.settings import Settings
 from quorate.model.store import requests as rq
 from quorate.model.store.between import HaveUpTo
 from quorate.model.store.entries import Image
 from quorate.store import service as module
-from quorate.store.service import StoreService, group_of
+from quorate.store.service import group_of
 
-FILE = """
-cluster = "demo"
-node = "n1"
-[[nodes]]
-name = "n1"
-[[nodes]]
-name = "n2"
-[[links]]
-name = "net0"
-kind = "udp"
-addresses = { n1 = "10.0.0.1", n2 = "10.0.0.2" }
-[store]
-nodes = ["n1", "n2"]
-"""
+from .store_service_helpers import made
+
 VIEW = (1, 1, 1, 1)
 
 
@@ -49,11 +33,6 @@ class Members(group.Group):
 
     async def leave(self) -> None:
         self.is_left = True
-
-
-def made() -> StoreService:
-    chosen = Settings.parse(FILE, "quorate.toml")
-    return StoreService(chosen, Path("quorate.toml"), places.places(chosen), Log("n1", "store"))
 
 
 def test_two_nodes_have_a_group_of_their_own() -> None:

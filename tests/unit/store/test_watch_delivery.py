@@ -16,7 +16,7 @@ from quorate.store.etcd.link import StoreLink
 from quorate.store.programs import RETRY_SECONDS
 
 from .alone import Alone, served
-from .test_store_users import ANNA, BERT, Client, Rig, put
+from .store_users_helpers import ANNA, BERT, Client, Rig, put
 
 EVERYTHING = requests.Watch(b"/", b"0")
 

@@ -10,28 +10,11 @@ from lxml import etree
 from quorate.core.scheduler import schedule
 from quorate.tools.invocation import captured
 from quorate.tools.pacemaker_commands import execute
-from tests import build
 from tests.build import primitive
 
+from .bad_input_helpers import AB, ABC, A, a_with, option, two_nodes, verify
+
 STATE = 'in_ccm="true" crmd="online" join="member" expected="member"'
-
-
-def two_nodes(resources: str, constraints: str = "", options: str = "", schema: str = "pacemaker-3.9") -> str:
-    """Both are online, and fencing is off."""
-    header = build.VALIDATED | build.QUORATE | {"validate-with": schema}
-    options = build.nvpairs("f", {"stonith-enabled": "false"}) + options
-    return build.cib_xml(
-        resources, constraints, options=options, status=build.node_state(1) + build.node_state(2), header=header
-    )
-
-
-def a_with(name: str, value: str) -> str:
-    """The resource `a` with one meta attribute."""
-    return primitive("a", build.attribute_set("meta_attributes", "m", {name: value}))
-
-
-def option(name: str, value: str) -> str:
-    return f'<nvpair id="x" name="{name}" value="{value}"/>'
 
 
 def rule(score: str, inside: str) -> str:
@@ -46,7 +29,6 @@ def together(identifier: str, one: str, two: str, score: str = "INFINITY") -> st
     return f'<rsc_colocation id="{identifier}" rsc="{one}" with-rsc="{two}" score="{score}"/>'
 
 
-A, AB, ABC = primitive("a"), primitive("a") + primitive("b"), primitive("a") + primitive("b") + primitive("c")
 SOMEDAY = '<date_expression id="e" operation="gt" start="someday"/>'
 MISTAKES = {
     "not well-formed": ("<cib><configuration>", "error: line 1: not well-formed XML"),
@@ -183,11 +165,6 @@ MISTAKES = {
         "error: operation monitor with interval 10000 ms of a is configured twice",
     ),
 }
-
-
-def verify(text: str, *args: str) -> tuple[int, str]:
-    call, _, err = captured("crm_verify", "-p", *args, stdin=text.encode())
-    return execute(call), err.getvalue()
 
 
 @pytest.mark.parametrize("name", MISTAKES)

@@ -19,8 +19,7 @@ from quorate.model.state.console import Closed, Token, book_of
 from quorate.model.state.drills import DrillRecord, ServiceCheck
 from quorate.tools import peer_requests
 from quorate.tools.pacemaker_commands import cibsecret
-
-from .pacemaker_commands.test_cibsecret import Nodes
+from tests.unit.tools.pacemaker_commands.cibsecret_helpers import Nodes
 
 FUTURE_NS = time.time_ns() + 86_400 * 10**9
 OLD = Secret(resource="f", parameter="passwd", value="old", changed_at=FUTURE_NS)

@@ -14,10 +14,10 @@ from quorate.tools.monitor.headlines import headlines
 from quorate.tools.monitor.status import build
 from quorate.tools.monitor.text import simple
 from tests.unit.core.doctor.states import AT, NOW
-from tests.unit.core.doctor.test_verdict import MATRIX
+from tests.unit.core.doctor.verdict_helpers import MATRIX
+from tests.unit.tools.monitor.monitor_helpers import run
 
 from .fake_manager import CIB, FakeManager
-from .monitor.test_monitor import run
 
 
 @pytest.mark.parametrize(

@@ -11,9 +11,9 @@ from click.testing import CliRunner
 from quorate.cli.explain_resource import explain
 from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import captured
+from tests.unit.tools.monitor.monitor_helpers import run as crm_mon
 
 from .fake_manager import FakeManager
-from .monitor.test_monitor import run as crm_mon
 
 TOLD = "You may not see the state of the nodes (access lists)"
 

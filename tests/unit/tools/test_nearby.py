@@ -5,12 +5,10 @@ from __future__ import annotations
 import pytest
 from lxml import etree
 
-from quorate.core.scheduler import unpack
-from quorate.tools.commands import resources
 from quorate.tools.pacemaker_commands import resource_request
 from tests.build import primitive
 
-NOW = 1_700_000_000
+from .nearby_helpers import places
 
 
 def state(number: int, running: dict[str, str]) -> str:
@@ -41,14 +39,6 @@ CIB = (
     + '<node_state id="far" uname="far" remote_node="true"><lrm id="far"><lrm_resources/></lrm></node_state>'
     + "</status></cib>"
 )
-
-
-def places(text: bytes, name: str, *, narrowed: bool) -> list[resources.Location]:
-    root = etree.fromstring(text)
-    if narrowed:
-        resource_request.narrow(root, name)
-    ws = unpack(root, NOW)
-    return resources.locations(resources.require(ws, name, anonymous=True), name)
 
 
 @pytest.mark.parametrize(

@@ -11,8 +11,8 @@ from quorate.tools.invocation import captured
 from quorate.tools.pacemaker_commands import execute
 from quorate.tools.pacemaker_commands.crm_verify import findings
 
+from .bad_input_helpers import A, a_with, option, two_nodes, verify
 from .fake_manager import FakeManager
-from .test_bad_input import A, a_with, option, two_nodes, verify
 
 
 def attribute(path: Path, name: str, value: str) -> tuple[int, str]:

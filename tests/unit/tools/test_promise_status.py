@@ -11,9 +11,9 @@ from quorate.model.messages.protocol import CibChange, NodePromise, StatusQuery,
 from quorate.model.promises import Promise
 from quorate.tools import overview
 from tests.unit.core.manager.rig import ManagerRig
+from tests.unit.tools.monitor.monitor_helpers import run
 
 from .fake_manager import FakeManager
-from .monitor.test_monitor import run
 
 AUTOMATIC = Promise(off_ms=7_000, has_watchdog=True, reason="auto")
 RESET = "is reset by its watchdog if it is cut off for 7 s and still runs a service (failover-time=auto)"

@@ -24,9 +24,9 @@ from quorate.tools import pacemaker_commands
 from quorate.tools.history import text as history_text
 from quorate.tools.history.book import Entry
 from quorate.tools.invocation import Terminal, captured
+from tests.unit.tools.monitor.monitor_helpers import history, lrm, state, two_nodes
 
 from .fake_manager import FakeManager
-from .monitor.test_monitor import history, lrm, state, two_nodes
 
 FORGED = "  * db\t(ocf:heartbeat:Dummy):\t Started n9"
 HOSTILE = f"x\n{FORGED}\n\x9b31m\u202egnirts\u2028\x85primitive db Dummy"  # lines; a colour; a text that runs backwards

@@ -14,7 +14,7 @@ from quorate.core.doctor.departure import give
 from quorate.model.cib import Cib
 from quorate.model.settings import Settings
 from tests.unit.core.doctor.clusters import NOW, SETTINGS
-from tests.unit.core.doctor.test_departure import running, status
+from tests.unit.core.doctor.departure_helpers import running, status
 
 BOTH = ("web", "n1"), ("db", "n1")
 

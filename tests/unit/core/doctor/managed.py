@@ -12,7 +12,7 @@ from quorate.model import entries
 from quorate.model.arbiters import Arbiter, Verdict
 from quorate.model.cib import Cib
 from quorate.model.messages import protocol
-from tests.unit.core.manager.test_arbitration_inputs import WithArbiters
+from tests.unit.core.manager.arbitration_inputs_helpers import WithArbiters
 
 _GONE = ("down", "left")
 

@@ -5,22 +5,9 @@ from __future__ import annotations
 import pytest
 
 from quorate.core.doctor.bonds import Bond, Early, bonds_to_devices, findings, started_early
-from tests.build import parameters, primitive
 
+from .bonds_helpers import colocation, heartbeat, order
 from .clusters import POWER, facts, pair_cib, service, started
-
-
-def heartbeat(name: str, agent: str, **values: str) -> str:
-    """A primitive with an agent of the provider heartbeat, and these parameters."""
-    return primitive(name, parameters(name, **values), f"ocf:heartbeat:{agent}")
-
-
-def colocation(one: str, other: str, score: str = "INFINITY") -> str:
-    return f'<rsc_colocation id="c" rsc="{one}" with-rsc="{other}" score="{score}"/>'
-
-
-def order(first: str, then: str, kind: str = "Mandatory") -> str:
-    return f'<rsc_order id="o" first="{first}" then="{then}" kind="{kind}"/>'
 
 
 def sets(tag: str, *names: str) -> str:

@@ -7,8 +7,8 @@ import pytest
 from quorate.core.doctor.bonds import data_left_behind, left_behind
 from quorate.core.doctor.services import all_primitives
 
+from .bonds_helpers import colocation, heartbeat, order
 from .clusters import facts, pair_cib
-from .test_bonds import colocation, heartbeat, order
 
 DB, DISK, ADDRESS = (
     heartbeat("db", "pgsql"),

@@ -13,7 +13,7 @@ from quorate.model.settings import Settings
 from quorate.model.words import in_words
 
 from .clusters import LOCK, NOW, SETTINGS
-from .test_departure import FOUR, running, status
+from .departure_helpers import FOUR, running, status
 
 
 def objection(here: protocol.StatusReply, text: str = FOUR, count: int = 4) -> str:

@@ -17,7 +17,7 @@ from quorate.tools.doctor.text import verdict as verdict_line
 
 from .clusters import facts
 from .states import AT, NOW
-from .test_verdict import MATRIX
+from .verdict_helpers import MATRIX
 
 U, W, A = Severity.UNSAFE, Severity.WARNING, Severity.ADVICE
 

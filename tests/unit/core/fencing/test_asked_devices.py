@@ -7,7 +7,7 @@ import pytest
 from tests.build import device
 from tests.unit.core.controller.rig import ControllerRig, cib_with
 
-from .test_fencer import DEVICE, lost, results, rig_with, want
+from .fencer_helpers import DEVICE, lost, results, rig_with, want
 
 
 def test_a_device_with_a_dynamic_list_is_asked_first() -> None:

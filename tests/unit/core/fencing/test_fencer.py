@@ -13,53 +13,7 @@ from quorate.model.messages import protocol
 from tests.build import device
 from tests.unit.core.controller.rig import RIGHTS, ControllerRig, agent_metadata, cib_with
 
-DEVICE = device("f", pcmk_host_list="n1 n2 n3", pcmk_reboot_retries="1", pcmk_off_retries="1", pcmk_on_retries="1")
-
-
-def rig_with(resources: str = DEVICE, node: str = "n1", topology: str = "") -> ControllerRig:
-    rig = ControllerRig(cib_with(resources=resources, topology=topology), node=node)
-    rig.dc = "n1"
-    rig.all_online()
-    return rig
-
-
-def want(rig: ControllerRig, target: str = "n3", action: str = "reboot", delay_ms: int = 0) -> None:
-    """As the controller does: the effects go the usual way."""
-    effects = rig.fencer.want(
-        target, action, cause="lost", delay_ms=delay_ms, timeout_ms=60_000, now=rig.now, state=rig.state
-    )
-    rig.carry(effects)
-
-
-def requests(rig: ControllerRig) -> list[entries.FenceRequest]:
-    return [entry for entry in rig.logged if isinstance(entry, entries.FenceRequest)]
-
-
-def results(rig: ControllerRig) -> list[entries.FenceResult]:
-    return [entry for entry in rig.logged if isinstance(entry, entries.FenceResult)]
-
-
-def request_for(executor: str, target: str = "n3", **changes: object) -> entries.FenceRequest:
-    facts: dict[str, object] = {
-        "id": "r1",
-        "target": target,
-        "boot_id": f"boot-{target}",
-        "action": "reboot",
-        "origin": "n1",
-        "client": "test",
-        "executor": executor,
-        "devices": ("f",),
-        "timeout_ms": 60_000,
-        "delay_ms": 0,
-        "cause": "lost",
-        "at": 0,
-    }
-    return entries.FenceRequest(**(facts | changes))  # type: ignore[arg-type]
-
-
-def lost(rig: ControllerRig, node: str = "n3") -> None:
-    rig.presence(**{node: "lost"})
-    rig.situation()
+from .fencer_helpers import DEVICE, lost, request_for, requests, results, rig_with, want
 
 
 def test_a_request_is_carried_out_and_settles_the_node() -> None:

@@ -7,8 +7,8 @@ import pytest
 from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.apply import LAPSE
 
-from .test_fencer import requests, want
-from .test_watchdog_fencing import WATCHDOG, promise_of_n3, rig_with
+from .fencer_helpers import requests, want
+from .watchdog_fencing_helpers import WATCHDOG, promise_of_n3, rig_with
 
 LETTERS = '<primitive id="letters" class="stonith" type="fence_quorate_disk"/>'
 

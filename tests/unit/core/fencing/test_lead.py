@@ -14,7 +14,7 @@ from quorate.model.fencing.devices import read_devices
 from tests.build import device
 from tests.unit.core.controller.rig import cib_with
 
-from .test_fencer import lost, results, rig_with, want
+from .fencer_helpers import lost, results, rig_with, want
 
 TOKEN_MS = 1_000
 NOTICE_MS = NOTICE_TOKENS * TOKEN_MS

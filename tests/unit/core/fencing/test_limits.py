@@ -14,7 +14,7 @@ from quorate.model.messages import protocol
 from tests.build import device
 from tests.unit.core.controller.rig import WALL, ControllerRig
 
-from .test_fencer import lost, request_for, requests, results, rig_with, want
+from .fencer_helpers import lost, request_for, requests, results, rig_with, want
 
 
 def both_lost(limit: str | None) -> ControllerRig:

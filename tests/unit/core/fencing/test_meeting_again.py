@@ -9,7 +9,7 @@ from quorate.model import entries
 from tests.unit.core.controller.rig import ControllerRig
 from tests.unit.core.replication.bus import Bus
 
-from .test_fencer import lost, request_for, requests, results, rig_with, want
+from .fencer_helpers import lost, request_for, requests, results, rig_with, want
 
 
 def test_an_order_that_the_others_do_not_know_of_is_told_again() -> None:

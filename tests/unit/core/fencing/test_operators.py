@@ -10,7 +10,7 @@ from quorate.model.messages import protocol
 from tests.build import device
 from tests.unit.core.controller.rig import ControllerRig
 
-from .test_fencer import lost, request_for, requests, results, rig_with
+from .fencer_helpers import lost, request_for, requests, results, rig_with
 
 
 def ask(rig: ControllerRig, request: protocol.FenceAsked | protocol.FenceConfirmed) -> None:

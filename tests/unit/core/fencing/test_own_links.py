@@ -12,8 +12,8 @@ from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
 from quorate.simulation.campaigns.random_faults.pairs import plan_of
 from quorate.simulation.campaigns.random_faults.plan import one_service
 
-from .test_fencer import lost, rig_with
-from .test_race import HEAD_START_MS, first_shot_ms, half
+from .fencer_helpers import lost, rig_with
+from .race_helpers import HEAD_START_MS, first_shot_ms, half
 
 NO_CARRIER = group.Diagnosis(code="send-error", peer=None, link="net0", fields={"cause": "eth0 has no carrier"})
 HEARD = group.LinkChanged(peer=NodeId(2), link="net0", up=True, cause="beats heard")

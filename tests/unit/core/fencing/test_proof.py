@@ -14,7 +14,7 @@ from quorate.model.words import in_words
 from tests.build import device
 from tests.unit.core.controller.rig import ControllerRig, cib_with
 
-from .test_fencer import results, want
+from .fencer_helpers import results, want
 
 ALL = {"pcmk_host_list": "n1 n2 n3"}
 LEVEL = '<fencing-level id="l{0}" target-pattern="n" index="{0}" devices="{1}"/>'

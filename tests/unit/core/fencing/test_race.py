@@ -8,76 +8,23 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.fencing import race
 from quorate.core.fencing.last_owners import LastOwners
-from quorate.core.fencing.race import NOTICE_TOKENS, RETRY_TOKENS, UNMEASURED_MS, UNMEASURED_RETRIES_MS
+from quorate.core.fencing.race import NOTICE_TOKENS, RETRY_TOKENS, UNMEASURED_MS
 from quorate.core.replication.apply import bump_status
 from quorate.model.cib import options_at, status
 from quorate.model.cib.private import set_private
 from quorate.model.engine import group
-from quorate.model.entries import ActionResult
 from quorate.model.fencing.devices import read_devices
 from quorate.model.ids import MILLISECOND, SECOND, NodeId, ViewId
 from quorate.model.store import won
 from tests.build import device
 from tests.unit.core.controller.rig import WALL, ControllerRig, cib_with, operation, synapse
 
-from .test_fencer import want
+from .fencer_helpers import want
+from .race_helpers import HEAD_START_MS, first_shot_ms, half, started
 
-# With a token of a second, and a device that nobody has seen working:
-HEAD_START_MS = NOTICE_TOKENS * 1_000 + UNMEASURED_MS + UNMEASURED_RETRIES_MS
 APART_MS = (
     round((NOTICE_TOKENS - RETRY_TOKENS) * 1_000) + UNMEASURED_MS
 )  # the least time between orders of the two nodes
-
-
-def started(rig: ControllerRig, node: str, resource: str, promoted: bool = False) -> ActionResult:
-    """A resource runs on a node, by its history. Returns the last result that says so."""
-    for call, what in enumerate(("start", "promote") if promoted else ("start",), 1):
-        result = ActionResult(
-            key=f"{call}:1:0:u",
-            node=node,
-            executor=node,
-            resource=resource,
-            agent_class="ocf",
-            provider="heartbeat",
-            agent="Dummy",
-            operation=what,
-            interval_ms=0,
-            rc=0,
-            status=0,
-            call_id=call,
-            reason="",
-            started_at=WALL,
-        )
-        status.record_result(rig.state.cib, result)
-    return result
-
-
-def half(
-    node: str,
-    serves: str = "n1",
-    options: dict[str, str] | None = None,
-    has_just_begun: bool = False,
-    second_device: bool = False,
-    **delays: str,
-) -> ControllerRig:
-    """One of two nodes that have just lost each other; `serves` had the service when they last agreed. `has_just_begun`: its manager has
-    never been in a view with the other one."""
-    resources = device("f", pcmk_host_list="n1 n2", **delays) + (
-        '<primitive id="web" class="ocf" provider="heartbeat" type="Dummy"/>'
-    )
-    resources += device("g", pcmk_host_list="n1 n2") if second_device else ""
-    rig = ControllerRig(cib_with(options, resources=resources), node=node)
-    del rig.state.nodes["n3"]
-    rig.exclusive = False
-    rig.presence(n1="online", n2="online")
-    if not has_just_begun:
-        rig.fencer.last_owners.enter_view([rig.state.record(each).id for each in ("n1", "n2")])
-    if serves:
-        started(rig, serves, "web")
-    rig.situation()
-    rig.presence(**{"n2" if node == "n1" else "n1": "lost"})
-    rig.situation()
-    return rig
 
 
 def just_parted(rig: ControllerRig, node: str, other: str) -> LastOwners:
@@ -86,15 +33,6 @@ def just_parted(rig: ControllerRig, node: str, other: str) -> LastOwners:
     serving.enter_view([rig.state.record(each).id for each in (node, other)])
     serving.enter_view([rig.state.record(node).id])
     return serving
-
-
-def first_shot_ms(rig: ControllerRig) -> int:
-    want(rig, target="n2" if rig.node == "n1" else "n1")
-    for waited in range(0, 40_000, 250):
-        if any(agent.action != "status" for agent in rig.agents()):
-            return waited
-        rig.wait(250)
-    raise AssertionError("it never shoots")
 
 
 @pytest.mark.parametrize("serves", ["n1", "n2", ""])

@@ -12,7 +12,7 @@ from quorate.model.words import in_words
 from tests.build import device
 from tests.unit.core.controller.rig import WALL, ControllerRig
 
-from .test_fencer import DEVICE, lost, results, rig_with, want
+from .fencer_helpers import DEVICE, lost, results, rig_with, want
 
 
 def returns(rig: ControllerRig, boot_id: str = "boot-n3") -> None:

@@ -9,8 +9,8 @@ from quorate.model.words.reports import sentence
 from tests.build import device
 from tests.unit.core.controller.rig import WALL, ControllerRig, cib_with, operation, result_of
 
-from .test_fencer import want
-from .test_race import started
+from .fencer_helpers import want
+from .race_helpers import started
 
 
 def stories(rig: ControllerRig) -> list[dict[str, str]]:
@@ -75,7 +75,7 @@ def test_other_nodes_keep_the_times_and_say_nothing() -> None:
     rig = rig_of(node="n2")
     loses(rig)
     assert "n3" in rig.fencer.takeovers.stories
-    from .test_fencer import request_for
+    from .fencer_helpers import request_for
 
     rig.foreign(request_for("n1"))
     result = rig.state.fences["r1"].request

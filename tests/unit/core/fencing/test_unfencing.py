@@ -11,7 +11,7 @@ from quorate.model.fencing.devices import parse_agent
 from tests.build import device
 from tests.unit.core.controller.rig import ControllerRig, agent_metadata, cib_with, fencing, operation, synapse
 
-from .test_fencer import requests, results
+from .fencer_helpers import requests, results
 
 
 def rig_with(on: str) -> ControllerRig:

@@ -7,31 +7,12 @@ import pytest
 from quorate.core import effects as fx
 from quorate.core.quorum.conditions import Presence
 from quorate.model import entries
-from quorate.model.ids import MILLISECOND
 from quorate.model.messages import protocol
 from tests.build import device
-from tests.unit.core.controller.rig import ControllerRig, cib_with
+from tests.unit.core.controller.rig import ControllerRig
 
-from .test_fencer import request_for, requests, results, want
-
-WATCHDOG = {"have-watchdog": "true", "stonith-watchdog-timeout": "10s"}
-
-
-def rig_with(options: dict[str, str], node: str = "n1", resources: str = "", topology: str = "") -> ControllerRig:
-    rig = ControllerRig(cib_with(options, resources=resources, topology=topology), node=node)
-    rig.dc = "n1"
-    rig.presence(n1="online", n2="online", n3="online")
-    rig.situation(exclusive=True, watchdogs=("n1", "n2", "n3"))
-    return rig
-
-
-def promise_of_n3(rig: ControllerRig, wait_ms: int = 8_000) -> dict[str, object]:
-    """Return what the situation says of n3 if the wait for its promise begins now."""
-    return {
-        "lapses": (("n3", wait_ms),),
-        "lapsed_at": (("n3", rig.now + wait_ms * MILLISECOND),),
-        "watchdogs": ("n1", "n2", "n3"),
-    }
+from .fencer_helpers import request_for, requests, results, want
+from .watchdog_fencing_helpers import WATCHDOG, promise_of_n3, rig_with
 
 
 def lost(rig: ControllerRig, **changes: object) -> None:

@@ -17,8 +17,8 @@ from quorate.model.entries import Position
 from quorate.model.messages import protocol
 from quorate.model.sentences import say
 
+from .requests_helpers import change
 from .rig import ManagerRig
-from .test_requests import change
 
 OPTIONS = b'<crm_config><cluster_property_set id="o"><nvpair id="e" name="enable-acl" value="true"/></cluster_property_set></crm_config>'
 ACLS = b"""<acls><acl_role id="options"><acl_permission id="o1" kind="write" xpath="//crm_config"/>

@@ -9,8 +9,8 @@ import pytest
 from quorate.model.arbiters import Arbiter
 from quorate.model.settings import changes
 
-from .test_changes_while_away import CHANGES, LOCK
-from .test_settings import Life
+from .changes_while_away_helpers import CHANGES, LOCK
+from .settings_helpers import Life
 
 CASES = {
     "another service": CHANGES["arbiter change"],

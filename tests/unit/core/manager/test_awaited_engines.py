@@ -8,9 +8,9 @@ from quorate.core import effects as fx
 from quorate.core.replication.state import FenceState
 from quorate.model.messages import protocol
 from quorate.model.words.reports import sentence
-from tests.unit.core.fencing.test_fencer import request_for
+from tests.unit.core.fencing.fencer_helpers import request_for
 
-from .test_fates import Several
+from .fates_helpers import Several
 
 
 def test_a_node_that_boots_while_it_is_being_fenced_is_no_news() -> None:

@@ -17,9 +17,9 @@ from quorate.model.engine import group
 from quorate.model.messages import protocol
 from quorate.model.sentences import say
 
+from .requests_helpers import change
+from .restricted_helpers import UserWire
 from .rig import ManagerRig
-from .test_requests import change
-from .test_restricted import UserWire
 
 COSTLY = "//*[count(//*[count(//*[count(//*) > 1]) > 1]) > 1]"
 OPTIONS = b'<cluster_property_set id="o"><nvpair id="e" name="enable-acl" value="true"/></cluster_property_set>'

@@ -5,7 +5,7 @@ from __future__ import annotations
 from quorate.model.ids import SECOND
 from quorate.model.settings.changes import options_set
 
-from .test_settings import Life
+from .settings_helpers import Life
 
 
 def counted(life: Life, name: str) -> set[int]:

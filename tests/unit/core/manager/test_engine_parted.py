@@ -9,7 +9,7 @@ from quorate.core.manager.signs import ATTRIBUTE, Sign, written
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 
-from .test_engine_search import Life
+from .engine_search_helpers import Life
 
 
 class Parted(Life):

@@ -2,109 +2,22 @@
 
 from __future__ import annotations
 
-from collections import deque
-from typing import Any
-
 import pytest
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.attributes import Attributes
-from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.manager.machine import until_the_end
-from quorate.core.promises.feeding import Enforcer
 from quorate.core.quorum.conditions import Presence
 from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.engine import group
-from quorate.model.entries import Position
-from quorate.model.ids import SECOND, ViewId
+from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
-from quorate.model.promises import Renewals
 from quorate.model.sentences import say
 
-from .test_requests import OPTION, change
-
-
-class Several:
-    """Managers n1.. on an ideal bus; `cut` holds back what is sent to a node until `views` ends the view."""
-
-    def __init__(self, count: int, **options: Any) -> None:
-        self.now = 0
-        self.counter = 0
-        self.nodes = tuple((f"n{i}", i, 1) for i in range(1, count + 1))
-        self.wire: deque[tuple[str, group.Submit]] = deque()
-        self.managers: dict[str, Manager] = {}
-        self.view_of: dict[str, group.View] = {}
-        self.deaf: set[str] = set()
-        self.disk_hangs: set[str] = set()
-        self.feeders: dict[str, int] = {}  # the nodes whose feeder answers, and in how many ms their watchdog resets
-        self.answers: dict[str, list[Any]] = {}
-        self.effects: dict[str, list[fx.Effect]] = {}
-        self.options = options
-        for name, _, _ in self.nodes:
-            self.boot(name, f"b-{name}")
-
-    def boot(self, name: str, boot_id: str, incarnation: int = 7, facts: bytes = b"") -> None:
-        self.managers[name] = Manager(ManagerConfiguration(cluster="c", node=name, nodes=self.nodes, **self.options))
-        tables = [effect.data for effect in self.effects.get(name, ()) if isinstance(effect, fx.SavePromiseTable)]
-        self.answers[name], self.effects[name] = [], []
-        stored = ev.StoredState(promised=0, position=Position(0, 0), cib=None, promises=tables[-1] if tables else b"")
-        started = ev.Started(boot_id=boot_id, incarnation=incarnation, stored=stored, wall=1_700_000_000, facts=facts)
-        self.give(name, started)
-
-    def give(self, name: str, event: ev.Event) -> None:
-        for effect in self.managers[name].handle(event, self.now):
-            self.effects[name].append(effect)
-            match effect:
-                case fx.ToEngine(request=group.Submit() as submit):
-                    self.wire.append((name, submit))
-                case (
-                    fx.SaveState(key=key)
-                    | fx.SavePromise(key=key)
-                    | fx.SavePromiseTable(key=key)
-                    | fx.AppendJournal(key=key)
-                ):
-                    if name not in self.disk_hangs:
-                        self.give(name, ev.Saved(key=key))
-                case fx.Answer():
-                    self.answers[name].append(effect.answer)
-                case fx.TellFeeder(terms=terms) if name in self.feeders:
-                    enforcer = Enforcer()
-                    enforcer.enforce(enforcer.choose(terms, Renewals(), self.now), self.feeders[name])
-                    self.give(name, ev.FeederReported(report=enforcer.report))
-
-    def views(self, *components: tuple[int, ...]) -> None:
-        self.wire.clear()
-        former = {int(name[1:]): view.id for name, view in self.view_of.items()}
-        for ids in components:
-            self.counter += 1
-            for i in ids:
-                together = tuple(j for j in ids if j == i or i in former and former.get(j) == former[i])
-                view = group.View(id=ViewId(self.counter, ids[0]), nodes=ids, members=ids, transitional=together)
-                self.view_of[f"n{i}"] = view
-                self.give(f"n{i}", ev.FromEngine(event=group.ViewChanged(view=view)))
-        self.run()
-
-    def run(self) -> None:
-        while self.wire:
-            sender, submit = self.wire.popleft()
-            view = self.view_of[sender]
-            for name, i, _ in self.nodes:
-                if self.view_of[name].id == view.id and name not in self.deaf:
-                    delivered = group.Delivered(
-                        view=view.id,
-                        sender=int(sender[1:]),
-                        payload=submit.payload,
-                        token=submit.token if i == int(sender[1:]) else None,
-                    )
-                    self.give(name, ev.FromEngine(event=delivered))
-
-    def ask(self, name: str, request: protocol.Request, client: int = 1) -> Any:
-        self.answers[name] = []
-        self.give(name, ev.Asked(client=client, uid=0, user="root", request=request))
-        self.run()
-        return self.answers[name][-1] if self.answers[name] else None
+from .fates_helpers import Several
+from .requests_helpers import OPTION, change
 
 
 def test_a_change_that_only_its_own_node_has_is_not_told_as_done():

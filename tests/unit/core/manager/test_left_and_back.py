@@ -7,7 +7,7 @@ from quorate.model.settings.changes import node_removed
 from quorate.simulation.campaigns.life.cluster import AdministeredCluster
 from quorate.simulation.world import World
 
-from .test_settings import Life
+from .settings_helpers import Life
 
 
 def test_what_was_stopped_at_the_end_is_not_taken_for_running_at_the_next_start() -> None:

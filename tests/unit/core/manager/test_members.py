@@ -7,8 +7,8 @@ from quorate.model.messages import protocol
 from quorate.model.sentences import say
 from quorate.model.words import in_words
 
-from .test_fates import Several
-from .test_requests import change
+from .fates_helpers import Several
+from .requests_helpers import change
 
 
 def configured(nodes: Several, name: str = "n1") -> list[tuple[str | None, str | None]]:

@@ -29,7 +29,7 @@ from quorate.model.options.reading import field_name
 from quorate.model.time import moment_text
 from quorate.model.zones import LocalTime, fixed
 
-from .test_arbitration_inputs import WithArbiters
+from .arbitration_inputs_helpers import WithArbiters
 
 SOURCE = Path(quorate.__file__).parent
 COPIES = SOURCE / "core/scheduler/facts/options.py"

@@ -6,8 +6,8 @@ from quorate.core.promises.table import decode_table
 from quorate.model.ids import MILLISECOND
 from quorate.model.promises import wait_ms
 
-from .test_arbitration_inputs import LOCK, WithArbiters
-from .test_requests import change
+from .arbitration_inputs_helpers import LOCK, WithArbiters
+from .requests_helpers import change
 
 
 def cluster(reset_ms=5_000):

@@ -11,8 +11,8 @@ from quorate.model.engine import group
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 
-from .test_arbitration_inputs import DELAY, LOCK, PERSON, WithArbiters
-from .test_fates import Several
+from .arbitration_inputs_helpers import DELAY, LOCK, PERSON, WithArbiters
+from .fates_helpers import Several
 
 
 def status(nodes: Several, name: str = "n1") -> protocol.StatusReply:

@@ -14,7 +14,7 @@ from quorate.model.messages.settings import SettingsChange, SettingsReply
 from quorate.model.settings.agreed import Agreed
 from quorate.model.settings.changes import node_moved, node_renamed
 
-from .test_engine_search import Life
+from .engine_search_helpers import Life
 
 KEY = Sign(kind="key", node="n3", link="net0", address="10.0.0.3")
 

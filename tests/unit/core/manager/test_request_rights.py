@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from pathlib import Path
-from typing import Any, get_args
+from typing import get_args
 
 import pytest
 
@@ -14,42 +14,18 @@ from quorate.model.messages import protocol
 from quorate.model.messages.rights import ROWS, RequestRights, Share, granted
 from quorate.tools.reference.access import page
 from tests import REPO_ROOT
-from tests.unit.host.sockets.test_ipc import House, inside
+from tests.unit.host.sockets.ipc_helpers import House, inside
 
+from .request_rights_helpers import OPTION, example
+from .requests_helpers import change
 from .rig import ManagerRig
-from .test_requests import change
 
 PAGE = REPO_ROOT / "docs" / "access.md"
 LISTS = b"""<acls><acl_role id="reader"><acl_permission id="r" kind="read" xpath="/cib"/><acl_permission id="d" kind="deny" xpath="//acls"/>
 </acl_role><acl_role id="operator"><acl_permission id="w" kind="write" xpath="//nvpair[@name='batch-limit']"/></acl_role>
 <acl_target id="rita"><role id="reader"/></acl_target>
 <acl_target id="olga"><role id="reader"/><role id="operator"/></acl_target></acls>"""
-OPTION = '<crm_config><cluster_property_set id="o"><nvpair id="{0}" name="{0}" value="{1}"/></cluster_property_set></crm_config>'
 USERS = ("root", "maria", "rita", "olga")  # maria: while the lists are off
-GIVEN: dict[str, Any] = {
-    "request": "q",
-    "kind": "modify",
-    "name": "colour",
-    "value": "red",
-    "target": "n1",
-    "action": "reboot",
-    "resource": "web",
-    "node": "n1",
-    "word": "no",
-    "token": "t",
-    "timeout_ms": 1,
-    "agent": "ocf:pacemaker:Dummy",
-    "next": None,
-    "verb": "resume",
-}
-
-
-def example(kind: type[Any]) -> Any:
-    if kind is protocol.CibChange:
-        return change(9, OPTION.format("batch-limit", "3").encode())
-    if kind is protocol.AlertRaised:
-        return kind(serial=9)
-    return kind(serial=9, **{name: GIVEN[name] for name in kind.__struct_fields__ if name in GIVEN})
 
 
 def cluster(user: str) -> ManagerRig:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import msgspec
 import pytest
 from lxml import etree
@@ -30,22 +28,11 @@ from quorate.model.settings.changes import link_changed, node_removed
 from quorate.model.words import has_words
 from quorate.simulation.campaigns.life.cluster import first_settings
 
+from .requests_helpers import OPTION, change
 from .rig import ManagerRig
 
 ACLS = b"""<acls><acl_role id="reader"><acl_permission id="r1" kind="read" xpath="/cib/configuration/resources"/></acl_role>
 <acl_target id="alice"><role id="reader"/></acl_target></acls>"""
-
-
-def change(serial: int, xml: bytes, section: str = "crm_config", **more: Any) -> protocol.CibChange:
-    return protocol.CibChange(
-        serial=serial, request=f"r{serial}", kind="modify", section=section, xml=xml, allow_create=True, **more
-    )
-
-
-OPTION = (
-    b'<crm_config><cluster_property_set id="cib-bootstrap-options"><nvpair id="x" name="x" value="1"/>'
-    b"</cluster_property_set></crm_config>"
-)
 
 
 def test_a_change_is_answered_with_its_version_and_remembered():

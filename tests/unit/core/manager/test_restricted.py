@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import itertools
 import re
 from collections.abc import Iterator
-from typing import Any
 
 import pytest
 
@@ -15,11 +13,11 @@ from quorate.model.cib import status
 from quorate.model.messages import protocol
 from quorate.model.messages.rights import ROWS, RequestRights
 from quorate.tools import pacemaker_commands
-from quorate.tools.client import _expect
 from quorate.tools.invocation import captured
 
+from .request_rights_helpers import example
+from .restricted_helpers import UserWire
 from .rig import ManagerRig
-from .test_request_rights import example
 
 OPTIONS = b"""<crm_config><cluster_property_set id="o"><nvpair id="e" name="enable-acl" value="true"/>
 <nvpair id="s" name="stonith-enabled" value="false"/></cluster_property_set></crm_config>"""
@@ -36,31 +34,6 @@ ACLS = b"""<acls>
 <acl_target id="half"><role id="half"/></acl_target>
 <acl_role id="node"><acl_permission id="n1" kind="read" xpath="//node[@uname='n1'] | //node_state[@uname='n1']"/></acl_role>
 <acl_target id="node-n1"><role id="node"/></acl_target></acls>"""
-
-
-class UserWire:
-    """The way of one user to the manager."""
-
-    client = user = ""
-
-    def __init__(self, node: ManagerRig, who: str) -> None:
-        self._node, self._who = node, who
-        self._serials = itertools.count(1)
-
-    def new_key(self) -> str:
-        return f"{self._who}-{next(self._serials)}"
-
-    def next_serial(self) -> int:
-        return next(self._serials)
-
-    def ask(self, request: protocol.Request, answer: type[Any], *, timeout: float = 0) -> Any:
-        return _expect(self._node.ask(request, user=self._who), answer)
-
-    def change(self, request: protocol.Request, request_key: str, *, timeout: float = 0) -> protocol.Reply:
-        return self.ask(request, protocol.Reply)
-
-    def close(self) -> None:
-        pass
 
 
 @pytest.fixture(scope="module")

@@ -13,8 +13,8 @@ from quorate.model.cib import options_at
 from quorate.model.cib.nvpairs import cluster_options_place, values
 from quorate.model.messages import protocol
 
-from .test_fates import Several
-from .test_requests import change
+from .fates_helpers import Several
+from .requests_helpers import change
 
 LOCK = Arbiter(name="lock", kind="lock")
 GATE = Arbiter(name="gate", kind="reference", options={"addresses": "10.0.0.1"})

@@ -16,8 +16,8 @@ from quorate.model.words import in_words
 from quorate.tools.explain.command import answer
 from tests.unit.core.doctor.clusters import facts
 
+from .requests_helpers import OPTION, change
 from .rig import ManagerRig
-from .test_requests import OPTION, change
 
 ERROR = "the run took more than 120 s and was ended"
 INPUT = "/var/lib/quorate/pengine/pe-error-0a1b2c3d.bz2"

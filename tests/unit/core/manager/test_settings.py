@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 import msgspec
 import pytest
 from lxml import etree
@@ -11,49 +9,16 @@ from lxml import etree
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.manager.settings.steps import still_in_ring
 from quorate.core.quorum import agreement
-from quorate.model.arbiters import Arbiter
 from quorate.model.ids import SECOND
-from quorate.model.messages.settings import SettingsReply
 from quorate.model.sentences import say
 from quorate.model.settings.agreed import Agreed
 from quorate.model.settings.changes import node_added, node_removed, options_set
 from quorate.model.words import in_words
 from quorate.simulation import idle
-from quorate.simulation.campaigns.daily.checkers import Health, Owners
-from quorate.simulation.campaigns.life.cluster import AdministeredCluster, address, first_settings
+from quorate.simulation.campaigns.life.cluster import address, first_settings
 from quorate.simulation.observers import Observer
-from quorate.simulation.world import World
 
-
-class Life(AdministeredCluster):
-    """Whole, and each wait has an end."""
-
-    def __init__(self, *names: str, arbiters: tuple[Arbiter, ...] = ()) -> None:
-        super().__init__(World(1), names, arbiters)
-        self.observers += [Owners(self), Health(self)]
-        self.until(lambda: self.epoch("n1") == 1 and not idle.busy(self) and not idle.missing(self))
-
-    def until(self, is_so: Callable[[], bool]) -> None:
-        assert self.wait(is_so, 90 * SECOND), "\n".join([*list(self.world.trace)[-60:], idle.busy(self)])
-
-    def epoch(self, name: str) -> int:
-        agreed = self.agreed(name)
-        return agreed.epoch if agreed is not None else 0
-
-    def tell(self, name: str, following: Agreed | None = None, *, force: bool = False) -> SettingsReply:
-        told = self.ask_settings(name, following, force=force)
-        assert told is not None
-        return told
-
-    def holds(self) -> Agreed:
-        agreed = self.tell("n1").agreed
-        assert agreed is not None
-        return agreed
-
-    def restart(self, name: str) -> None:
-        self.nodes[name].ask_to_stop()
-        self.until(lambda: self.nodes[name].departed)
-        self.nodes[name].start_software()
+from .settings_helpers import Life
 
 
 def test_the_first_settings_are_those_of_the_files() -> None:

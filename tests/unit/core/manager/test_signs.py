@@ -16,8 +16,8 @@ from quorate.model.arbiters import Verdict
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 
-from .test_arbitration_inputs import LOCK, PERSON, WithArbiters
-from .test_fates import Several
+from .arbitration_inputs_helpers import LOCK, PERSON, WithArbiters
+from .fates_helpers import Several
 
 ANSWERS = Sign(kind="answers", node="n3", link="net0", address="10.0.0.3")
 KEY = Sign(kind="key", node="n3", link="net0", address="10.0.0.3")

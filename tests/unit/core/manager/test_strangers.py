@@ -8,7 +8,7 @@ from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.sentences import Sentence, say
 
-from .test_settings import Life
+from .settings_helpers import Life
 
 
 def warnings(life: Life, name: str) -> tuple[Sentence, ...]:

@@ -6,8 +6,8 @@ import msgspec
 import pytest
 
 from quorate.model import entries
+from tests.unit.core.manager.requests_helpers import change
 from tests.unit.core.manager.rig import ManagerRig
-from tests.unit.core.manager.test_requests import change
 
 REMOTE = b'<primitive id="far" class="ocf" provider="pacemaker" type="remote"/>'
 GUEST = (

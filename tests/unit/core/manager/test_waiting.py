@@ -12,7 +12,7 @@ from quorate.model.graph import Graph
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 
-from .test_fates import Several
+from .fates_helpers import Several
 
 WAIT = protocol.WaitIdle(serial=5, timeout_ms=60_000)
 

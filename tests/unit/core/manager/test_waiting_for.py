@@ -24,9 +24,9 @@ from quorate.model.messages import protocol
 from quorate.model.words import in_words
 from quorate.simulation.campaigns.group.cluster import engine_configuration
 
-from .test_arbitration_inputs import LOCK, WithArbiters
-from .test_fates import Several
-from .test_requests import change
+from .arbitration_inputs_helpers import LOCK, WithArbiters
+from .fates_helpers import Several
+from .requests_helpers import change
 
 
 def waiting(nodes: Several, name: str = "n1") -> list[tuple[str, str]]:

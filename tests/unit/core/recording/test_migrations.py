@@ -13,7 +13,7 @@ from quorate.core.recording import checkpoint, migrations, tags
 from quorate.core.recording.reading import CheckpointError
 from quorate.core.recording.restoring import restore
 
-from .test_tags import STARTED, new_manager
+from .tags_helpers import STARTED, new_manager
 
 
 class Obsolete:

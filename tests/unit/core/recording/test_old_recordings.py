@@ -22,7 +22,7 @@ from quorate.model.state.recording import Frames, opened
 from quorate.tools.failure import Exit
 from quorate.tools.report.recordings import Marks
 
-from .test_tags import STARTED
+from .tags_helpers import STARTED
 
 
 class Case(msgspec.Struct, array_like=True):

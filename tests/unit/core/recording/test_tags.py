@@ -12,22 +12,14 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.manager import Manager, ManagerConfiguration
+from quorate.core.manager import Manager
 from quorate.core.recording import checkpoint, format_1, migrations, moments, tags
 from quorate.core.recording.restoring import restore
-from quorate.model.entries import Position
 from quorate.model.reports import ExitCode
 from quorate.model.settings import Settings
 
 from .recordable import reachable_classes
-
-STARTED = ev.Started(
-    boot_id="b", incarnation=1, stored=ev.StoredState(promised=0, position=Position(0, 0), cib=None), wall=5
-)
-
-
-def new_manager() -> Manager:
-    return Manager(ManagerConfiguration(cluster="c", node="n1", nodes=(("n1", 1, 1), ("n2", 2, 1))))
+from .tags_helpers import STARTED, new_manager
 
 
 def pickle_of(data: bytes) -> bytes:

@@ -18,9 +18,9 @@ from quorate.model.cib.update_marks import holder
 from quorate.model.messages import protocol, remote
 from quorate.model.sentences import Said, say
 from quorate.model.update import WORD, Updates, read_word
+from tests.unit.core.manager.requests_helpers import change
 from tests.unit.core.manager.rig import ManagerRig
-from tests.unit.core.manager.test_requests import change
-from tests.unit.core.remotes.test_rights import ask, attribute, node, on_node, result
+from tests.unit.core.remotes.rights_helpers import ask, attribute, node, on_node, result
 
 __all__ = ["node"]
 

@@ -12,7 +12,7 @@ from quorate.model import entries
 from quorate.model.ids import SECOND
 from quorate.model.messages import remote
 
-from .test_sessions import connected
+from .sessions_helpers import connected
 
 # `entries.encode` of b1b848a, 8512d10f and f90bde2e has written these same bytes.
 RELEASED = bytes.fromhex(Path(__file__).with_name("result-f90bde2e.hex").read_text())

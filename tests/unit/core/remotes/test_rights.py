@@ -8,77 +8,20 @@ from typing import Any
 import msgspec
 import pytest
 
-from quorate.core import events as ev
 from quorate.core.remotes import rights
 from quorate.model import entries
 from quorate.model.cib import status
-from quorate.model.messages import protocol, remote
+from quorate.model.messages import protocol
+from tests.unit.core.manager.requests_helpers import change
 from tests.unit.core.manager.rig import ManagerRig
-from tests.unit.core.manager.test_requests import change
 
-RESOURCES = b"""<resources>
-<primitive id="far" class="ocf" provider="pacemaker" type="remote"/>
-<primitive id="vm" class="ocf" provider="heartbeat" type="VirtualDomain"><meta_attributes id="vm-m"><nvpair id="vm-r" name="remote-node" \
-value="inside"/></meta_attributes></primitive>
-<primitive id="power" class="stonith" type="fence_ipmilan"><instance_attributes id="p"><nvpair id="pw" name="password" value="s3cret"/>\
-</instance_attributes></primitive>
-<clone id="dbs"><primitive id="db" class="ocf" provider="heartbeat" type="pgsql"/></clone>
-<primitive id="db-backup" class="ocf" provider="heartbeat" type="anything"/>
-<primitive id="web" class="ocf" provider="heartbeat" type="nginx"/>
-</resources>"""
+from .rights_helpers import ask, attribute, node, on_node, pair, result  # noqa: F401 - fixtures
+
 NEW = b'<resources><primitive id="new" class="ocf" provider="heartbeat" type="anything"/></resources>'
-
-
-def pair(id: str, name: str, value: str = "1") -> str:
-    return f'<nvpair id="{id}-{name}" name="{name}" value="{value}"/>'
 
 
 def option(name: str, value: str = "1") -> bytes:
     return f'<crm_config><cluster_property_set id="s">{pair("s", name, value)}</cluster_property_set></crm_config>'.encode()
-
-
-def on_node(node: str, name: str, more: str = "") -> bytes:
-    """A permanent attribute."""
-    given = f'<instance_attributes id="nodes-{node}">{pair(f"nodes-{node}", name)}</instance_attributes>'
-    return f'<nodes><node id="{node}" {more}>{given}</node></nodes>'.encode()
-
-
-def result(resource: str, operation: str, executor: str, key: str = "k") -> entries.ActionResult:
-    return entries.ActionResult(
-        key=key,
-        node="far",
-        executor=executor,
-        resource=resource,
-        agent_class="ocf",
-        provider="heartbeat",
-        agent="pgsql",
-        operation=operation,
-        interval_ms=0,
-        rc=0,
-        status=0,
-        call_id=9,
-        reason="",
-    )
-
-
-@pytest.fixture
-def node() -> ManagerRig:
-    made = ManagerRig()
-    made.form()
-    assert made.ask(change(1, RESOURCES, section="resources")).rc == 0
-    assert status.record_result(made.manager.state.cib, result("db:0", "start", "n1", "1:1:0:u"))
-    return made
-
-
-def ask(node: ManagerRig, request: protocol.Request, at: str = "far", user: str = "root") -> Any:
-    """As root of the remote node, which may name any user."""
-    node.answers = []
-    node.give(ev.Asked(client=remote.FIRST_CLIENT, uid=0, user=user, request=request, remote=at))
-    return node.answers[-1]
-
-
-def attribute(name: str, on: str, **more: Any) -> protocol.AttributeSet:
-    return protocol.AttributeSet(serial=1, request=f"{name}-{on}", name=name, value="1", node=on, **more)
 
 
 @pytest.mark.parametrize(
@@ -128,7 +71,7 @@ def attribute(name: str, on: str, **more: Any) -> protocol.AttributeSet:
         ),
     ],
 )
-def test_it_changes_nothing_of_others(node: ManagerRig, request_: protocol.Request) -> None:
+def test_it_changes_nothing_of_others(node: ManagerRig, request_: protocol.Request) -> None:  # noqa: F811
     before = node.manager.state.cib.serialize()
     answer = ask(node, request_)
     assert answer.rc == 4 and "remote-trusted" in answer.message
@@ -149,11 +92,11 @@ def test_it_changes_nothing_of_others(node: ManagerRig, request_: protocol.Reque
         protocol.FenceDevices(serial=1),
     ],
 )
-def test_its_own_and_that_of_its_services_is_open_to_it(node: ManagerRig, request_: protocol.Request) -> None:
+def test_its_own_and_that_of_its_services_is_open_to_it(node: ManagerRig, request_: protocol.Request) -> None:  # noqa: F811
     assert ask(node, request_).rc == 0
 
 
-def test_many_attributes_at_once_do_not_hold_up_the_manager(node: ManagerRig) -> None:
+def test_many_attributes_at_once_do_not_hold_up_the_manager(node: ManagerRig) -> None:  # noqa: F811
     pairs = "".join(f'<nvpair id="p{number}" name="db-{number}"/>' for number in range(1_700))
     xml = f'<nodes><node id="far" uname="far" type="remote"><instance_attributes id="n">{pairs}</instance_attributes></node></nodes>'
     began = time.process_time()
@@ -161,7 +104,7 @@ def test_many_attributes_at_once_do_not_hold_up_the_manager(node: ManagerRig) ->
     assert time.process_time() - began < 1  # 4 s, when each name was searched for
 
 
-def test_passwords_of_what_it_never_runs_are_not_shown(node: ManagerRig) -> None:
+def test_passwords_of_what_it_never_runs_are_not_shown(node: ManagerRig) -> None:  # noqa: F811
     document = ask(node, protocol.CibQuery(serial=1)).data
     assert b'id="power"' in document and b"s3cret" not in document
     seen = ask(node, protocol.StatusQuery(serial=1, cib=True))
@@ -170,7 +113,7 @@ def test_passwords_of_what_it_never_runs_are_not_shown(node: ManagerRig) -> None
 
 
 @pytest.mark.parametrize(("at", "resource"), [("far", "far"), ("inside", "vm")])
-def test_a_trusted_one_may_change_all(node: ManagerRig, at: str, resource: str) -> None:
+def test_a_trusted_one_may_change_all(node: ManagerRig, at: str, resource: str) -> None:  # noqa: F811
     refused = ask(node, change(2, NEW, section="resources"), at)
     assert f"attribute of {resource}" in refused.message
     trusted = f'<resources><primitive id="{resource}"><meta_attributes id="t">{pair("t", rights.TRUSTED, "true")}'
@@ -182,7 +125,7 @@ def test_a_trusted_one_may_change_all(node: ManagerRig, at: str, resource: str) 
     assert b"s3cret" in ask(node, protocol.CibQuery(serial=1), at).data
 
 
-def test_all_are_trusted_by_the_defaults_of_resources(node: ManagerRig) -> None:
+def test_all_are_trusted_by_the_defaults_of_resources(node: ManagerRig) -> None:  # noqa: F811
     defaults = (
         f'<rsc_defaults><meta_attributes id="t">{pair("t", rights.TRUSTED, "yes")}</meta_attributes></rsc_defaults>'
     )
@@ -190,7 +133,7 @@ def test_all_are_trusted_by_the_defaults_of_resources(node: ManagerRig) -> None:
     assert ask(node, change(4, NEW, section="resources"), "inside").rc == 0
 
 
-def test_it_does_not_say_how_actions_of_other_nodes_have_ended(node: ManagerRig) -> None:
+def test_it_does_not_say_how_actions_of_other_nodes_have_ended(node: ManagerRig) -> None:  # noqa: F811
     def action(node: str, resource: str = "web") -> entries.ActionRequest:
         return entries.ActionRequest(
             key="k",
@@ -214,7 +157,7 @@ def test_it_does_not_say_how_actions_of_other_nodes_have_ended(node: ManagerRig)
     assert rights.counts(cib, {"k": action("far")}, "far", said)
 
 
-def test_it_is_given_no_secrets_by_saying_that_a_service_runs_there(node: ManagerRig) -> None:
+def test_it_is_given_no_secrets_by_saying_that_a_service_runs_there(node: ManagerRig) -> None:  # noqa: F811
     """The cluster would stop it, with all that its agent needs for that."""
     cib = node.manager.state.cib
     assert rights.counts(cib, {}, "far", result("db:1", "monitor", "far"))
@@ -227,13 +170,13 @@ def test_it_is_given_no_secrets_by_saying_that_a_service_runs_there(node: Manage
 @pytest.mark.parametrize(
     "odd", [{"changed_at": 2**64 - 1}, {"rc": -5}, {"digest": "x" * rights.BYTES_MAX}, {"call_id": 1 << 62}]
 )
-def test_results_with_which_nobody_can_calculate_do_not_count(node: ManagerRig, odd: dict[str, Any]) -> None:
+def test_results_with_which_nobody_can_calculate_do_not_count(node: ManagerRig, odd: dict[str, Any]) -> None:  # noqa: F811
     said = result("db:0", "monitor", "far")
     assert rights.counts(node.manager.state.cib, {}, "far", said)
     assert not rights.counts(node.manager.state.cib, {}, "far", msgspec.structs.replace(said, **odd))
 
 
-def test_the_ids_of_its_attributes_count_too(node: ManagerRig) -> None:
+def test_the_ids_of_its_attributes_count_too(node: ManagerRig) -> None:  # noqa: F811
     """The id of the set is in that of each attribute."""
     ask(node, msgspec.structs.replace(attribute("first", "far"), set_id="s" * 5_000))
     codes = [ask(node, attribute(f"a{number}", "far")).rc for number in range(100)]
@@ -241,7 +184,7 @@ def test_the_ids_of_its_attributes_count_too(node: ManagerRig) -> None:
     assert len(node.manager.state.cib.serialize()) < 2 * rights.TRANSIENT_BYTES_MAX
 
 
-def test_it_does_not_fill_the_memory_of_the_members(node: ManagerRig) -> None:
+def test_it_does_not_fill_the_memory_of_the_members(node: ManagerRig) -> None:  # noqa: F811
     half = "x" * (rights.TRANSIENT_BYTES_MAX // 2)
     first, second = (protocol.AttributeSet(serial=1, request=name, name=name, value=half, node="far") for name in "ab")
     assert ask(node, first).rc == 0
@@ -257,7 +200,7 @@ def test_it_does_not_fill_the_memory_of_the_members(node: ManagerRig) -> None:
     assert codes[:10] == [0] * 10 and codes[-1] == 4
 
 
-def test_an_agent_that_is_just_starting_writes_for_its_service_and_one_that_probes_does_not(node: ManagerRig) -> None:
+def test_an_agent_that_is_just_starting_writes_for_its_service_and_one_that_probes_does_not(node: ManagerRig) -> None:  # noqa: F811
     for serial, (operation, rc) in enumerate((("monitor", 4), ("start", 0)), start=2):
         request = entries.ActionRequest(
             key=f"{serial}:1:0:u",
@@ -278,7 +221,7 @@ def test_an_agent_that_is_just_starting_writes_for_its_service_and_one_that_prob
         assert ask(node, attribute("master-web", "n1")).rc == rc
 
 
-def test_a_container_writes_for_the_service_of_its_bundle_and_is_trusted_by_the_bundle(node: ManagerRig) -> None:
+def test_a_container_writes_for_the_service_of_its_bundle_and_is_trusted_by_the_bundle(node: ManagerRig) -> None:  # noqa: F811
     inside = '<primitive id="cache" class="ocf" provider="heartbeat" type="redis"/>'
     box = '<resources><bundle id="box"><podman image="x"/><network control-port="3124"/>{}</bundle></resources>'
     assert node.ask(change(2, box.format(inside).encode(), section="resources")).rc == 0

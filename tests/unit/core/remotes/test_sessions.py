@@ -14,15 +14,9 @@ from quorate.model.ids import SECOND
 from quorate.model.messages import remote
 from tests.unit.core.remotes.wire import ALL, Far, Near, situation
 
+from .sessions_helpers import connected
+
 PATIENCE_S = RETURN_NS // SECOND
-
-
-def connected() -> tuple[Near, Far]:
-    far = Far()
-    near = Near(far)
-    done = near.connection("start", "s")
-    assert done is not None and (done.rc, done.output) == (0, "boot-1")
-    return near, far
 
 
 def test_an_action_runs_there_and_its_result_is_logged_once() -> None:

@@ -13,7 +13,7 @@ from quorate.model.cib.private import set_private
 from quorate.model.cib.status_marks import is_sought
 
 from .bus import Bus, change
-from .test_holdings import cluster, done, tasks
+from .holdings_helpers import cluster, done, tasks
 
 IP = b'<primitive id="ip" class="ocf" provider="heartbeat" type="Dummy"/>'
 

@@ -10,7 +10,7 @@ from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.cib.holdings import held
 
-from .test_never_seen import RULES, Cluster
+from .never_seen_helpers import RULES, Cluster
 
 
 @pytest.mark.parametrize("fencing", [True, False])

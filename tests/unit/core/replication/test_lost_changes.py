@@ -10,7 +10,7 @@ from quorate.model.state import history
 from quorate.model.state.history import LINEAGES_MAX, Reach, includes, noted, parted_at
 
 from .bus import Bus, Member, change
-from .test_machine import options, settled_down
+from .machine_helpers import options, settled_down
 
 
 def started_again(bus: Bus, name: str) -> Member:

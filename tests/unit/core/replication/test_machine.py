@@ -14,21 +14,13 @@ from quorate.core.replication.machine import HELLO_TIMER
 from quorate.core.replication.refuted import liars
 from quorate.core.replication.replica import Phase
 from quorate.model import entries
-from quorate.model.cib import query, status
+from quorate.model.cib import status
 from quorate.model.engine import group
 from quorate.model.entries import MAJORITY_STEP, Position
 from quorate.model.ids import SECOND, ViewId
 
 from .bus import Bus, change
-
-
-def options(bus: Bus, name: str) -> set[str]:
-    xml = query(bus.members[name].replica.state.cib, section="crm_config") or b""
-    return {part.split('"')[1] for part in xml.decode().split("<nvpair")[1:] for part in [part.split("name=")[1]]}
-
-
-def digests(bus: Bus, *names: str) -> set[str]:
-    return {bus.members[name].replica.state.digest() for name in names}
+from .machine_helpers import digests, options, settled_down
 
 
 def test_members_come_to_one_state_and_one_dc():
@@ -254,40 +246,6 @@ def test_a_members_own_history_survives_views_that_never_settled():
     bus.views(["n2", "n3"], ["n1"])
     for name in ("n2", "n3"):
         assert status.get_attribute(bus.members[name].replica.state.cib, "n3", "alone") == "1"
-
-
-def settled_down(bus: Bus, by: str, target: str, action: str = "off") -> None:
-    """`target` is fenced by `by`, as far as the log is concerned."""
-    bus.submit(
-        by,
-        entries.FenceRequest(
-            id=f"f-{target}",
-            target=target,
-            boot_id=f"boot-{target}-1",
-            action=action,
-            origin=by,
-            client="dc",
-            executor=by,
-            devices=("d",),
-            timeout_ms=1,
-            delay_ms=0,
-            cause="lost",
-            at=1,
-        ),
-    )
-    bus.submit(
-        by,
-        entries.FenceResult(
-            id=f"f-{target}",
-            target=target,
-            boot_id=f"boot-{target}-1",
-            action=action,
-            executor=by,
-            device="d",
-            confirmed=True,
-        ),
-    )
-    bus.run()
 
 
 @pytest.mark.parametrize(

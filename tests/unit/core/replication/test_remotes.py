@@ -22,7 +22,7 @@ from quorate.model.entries import (
 )
 
 from .bus import Bus, change
-from .test_holdings import done
+from .holdings_helpers import done
 
 RULES = Rules(feature_set="3.16.1", lineage_reached=True)
 CIB = b"""<cib epoch="1" num_updates="0" admin_epoch="0"><configuration><crm_config/><nodes/><resources>

@@ -11,7 +11,7 @@ from quorate.model.cib import status
 from quorate.model.cib.status_marks import is_sought
 
 from .bus import Bus, change
-from .test_holdings import done
+from .holdings_helpers import done
 
 
 @pytest.mark.parametrize("rules", [entries.RETURNS_ALIVE, entries.TRUE_HISTORIES])

@@ -7,9 +7,9 @@ from lxml import etree
 
 from quorate.model.cib.holdings import AWAITED
 from tests.build import history, live_cib, primitive
-from tests.unit.core.scheduler.test_colocated_clones import clone, ordered, promotion
-from tests.unit.core.scheduler.test_in_place import DIED, LOST, NEVER, OPTIONS, POWER, cluster, waits, watched
-from tests.unit.core.scheduler.test_under_way import Plan, begun
+from tests.unit.core.scheduler.colocated_clones_helpers import clone, ordered, promotion
+from tests.unit.core.scheduler.in_place_helpers import DIED, LOST, NEVER, OPTIONS, POWER, cluster, waits, watched
+from tests.unit.core.scheduler.under_way_helpers import Plan, begun
 
 ON_LOST = {1: history("base", NEVER), 2: history("base", NEVER), 3: history("base", ("start", 0, 0))}
 BEHIND = '<rsc_order id="o" first="base" then="a"/>'

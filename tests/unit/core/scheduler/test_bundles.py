@@ -8,8 +8,8 @@ from lxml import etree
 from quorate.core.scheduler import schedule, unpack
 from quorate.model.cib import bundles
 from tests.build import NOW, history, live_cib, primitive
-from tests.unit.core.scheduler.test_connections import DEVICE, OURS
-from tests.unit.core.scheduler.test_schedule import DUMMY, actions
+from tests.unit.core.scheduler.connections_helpers import DEVICE, OURS
+from tests.unit.core.scheduler.schedule_helpers import DUMMY, actions
 
 
 def box(runtime: str = "", more: str = "", kind: str = "podman") -> str:

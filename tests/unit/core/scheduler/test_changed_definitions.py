@@ -7,7 +7,7 @@ import re
 import pytest
 
 from tests.build import history, live_cib, primitive
-from tests.unit.core.scheduler.test_schedule import actions
+from tests.unit.core.scheduler.schedule_helpers import actions
 
 PARAMETER = '<instance_attributes id="i"><nvpair id="p" name="state" value="new"/></instance_attributes>'
 PROMOTABLE = '<clone id="ms"><meta_attributes id="m"><nvpair id="m1" name="promotable" value="true"/></meta_attributes>{}</clone>'

@@ -15,29 +15,17 @@ from quorate.model.values import INFINITY
 from quorate.tools.invocation import Invocation
 from quorate.tools.pacemaker_commands.crm_simulate import main
 from tests.build import NOW, history, live_cib, meta, primitive
-from tests.unit.core.scheduler.test_schedule import DUMMY, actions
+from tests.unit.core.scheduler.schedule_helpers import DUMMY, actions
+
+from .colocated_clones_helpers import clone, colocated, ordered, promotion
 
 STOPPED = (
     '<meta_attributes id="stop-{0}"><nvpair id="stop-{0}-v" name="target-role" value="Stopped"/></meta_attributes>'
 )
 
 
-def clone(name: str, inner: str, **values: str) -> str:
-    return f'<clone id="{name}">{meta(name, **values)}{inner}</clone>'
-
-
-def colocated(dependent: str, primary: str, score: str, more: str = "") -> str:
-    return (
-        f'<rsc_colocation id="c-{dependent}-{primary}" rsc="{dependent}" with-rsc="{primary}" score="{score}" {more}/>'
-    )
-
-
 def located(rsc: str, node: int, score: str) -> str:
     return f'<rsc_location id="l-{rsc}-{node}" rsc="{rsc}" node="n{node}" score="{score}"/>'
-
-
-def ordered(first: str, then: str, more: str = "") -> str:
-    return f'<rsc_order id="o-{first}-{then}" first="{first}" then="{then}" {more}/>'
 
 
 def settled(root: etree._Element) -> WorkingSet:
@@ -69,20 +57,6 @@ def summary(root: etree._Element) -> list[str]:
         )
     )
     return [line.strip() for line in out.getvalue().split("Transition Summary:")[1].splitlines() if line.strip()]
-
-
-def promotion(root: etree._Element, attributes: dict[int, dict[str, str]]) -> etree._Element:
-    """Promotion scores (and other attributes) as the nodes' transient attributes."""
-    for state in root.iterfind("status/node_state"):
-        number = int(state.get("id") or 0)
-        block = etree.SubElement(
-            etree.SubElement(state, "transient_attributes", {"id": str(number)}),
-            "instance_attributes",
-            {"id": f"t{number}"},
-        )
-        for name, value in attributes.get(number, {}).items():
-            etree.SubElement(block, "nvpair", {"id": f"t{number}-{name}", "name": name, "value": value})
-    return root
 
 
 def test_a_stop_tells_the_start_that_cannot_be() -> None:

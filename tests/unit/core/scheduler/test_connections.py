@@ -7,10 +7,10 @@ from lxml import etree
 
 from quorate.core.scheduler import schedule, unpack
 from tests.build import NOW, history, live_cib, primitive
-from tests.unit.core.scheduler.test_schedule import DUMMY, actions
+from tests.unit.core.scheduler.schedule_helpers import DUMMY, actions
 
-OURS = {"dc-version": "quorate-0.1.0", "fencing-enabled": "true"}
-DEVICE = '<primitive id="power" class="stonith" type="fence_x"/>'
+from .connections_helpers import DEVICE, OURS
+
 REMOTE = '<primitive id="far" class="ocf" provider="pacemaker" type="remote"/>'
 GUEST = primitive("vm", '<meta_attributes id="m"><nvpair id="r" name="remote-node" value="inside"/></meta_attributes>')
 INSIDE = (

@@ -13,7 +13,7 @@ from quorate.tools.shell.checks import check
 from tests.build import NOW, history, live_cib, primitive
 from tests.unit.core.doctor.clusters import WEB
 from tests.unit.core.doctor.clusters import pair_cib as document
-from tests.unit.core.scheduler.test_schedule import actions
+from tests.unit.core.scheduler.schedule_helpers import actions
 
 REFUSED = {OPTION: "refused"}
 LOCK = '<primitive id="lock" class="ocf" provider="quorate" type="lock"/>'

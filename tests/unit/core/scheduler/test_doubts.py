@@ -11,7 +11,7 @@ from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.apply import settle, write_node_state
 from quorate.model.cib import status
 from tests.build import clone, meta, primitive
-from tests.unit.core.replication.test_never_seen import FENCING, ON_FAIL, SVC, Cluster, service
+from tests.unit.core.replication.never_seen_helpers import FENCING, ON_FAIL, SVC, Cluster, service
 
 
 def in_doubt(resources: str = SVC, *, fencing: bool = True, failed: tuple[str, ...] = ("monitor", "stop")) -> Cluster:

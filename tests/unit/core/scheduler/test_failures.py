@@ -8,7 +8,7 @@ from quorate.core.scheduler import schedule, unpack
 from quorate.core.scheduler.working_set import Role
 from quorate.core.scheduler.working_set.terms import RUNNABLE
 from tests.build import NOW, history, live_cib, primitive
-from tests.unit.core.scheduler.test_schedule import DUMMY, actions
+from tests.unit.core.scheduler.schedule_helpers import DUMMY, actions
 
 
 def failed_monitor(on_fail: str = "") -> etree._Element:

@@ -9,11 +9,9 @@ from quorate.core.scheduler import schedule, unpack
 from quorate.core.scheduler.working_set import Role
 from quorate.model.graph import Action
 from tests.build import NOW, history, live_cib, primitive
-from tests.unit.core.scheduler.test_schedule import DUMMY, actions
+from tests.unit.core.scheduler.schedule_helpers import DUMMY, actions
 
-REMOTE = 'class="ocf" provider="pacemaker" type="remote"'
-FENCER = '<primitive id="f" class="stonith" type="null"/>'
-FENCING = {"fencing-enabled": "true"}
+from .guests_helpers import FENCER, FENCING, REMOTE, remote_state, with_remote
 
 
 def scheduled(root: etree._Element) -> dict[tuple[str, str | None], Action]:
@@ -34,24 +32,6 @@ def waits_for(root: etree._Element, key: str) -> set[str]:
                 seen.add(before)
                 work.append(before)
     return {keys[number] for number in seen if number in keys}
-
-
-def remote_state(name: str, inner: str = "") -> str:
-    return (
-        f'<node_state id="{name}" uname="{name}" remote_node="true"><lrm id="{name}"><lrm_resources>{inner}'
-        "</lrm_resources></lrm></node_state>"
-    )
-
-
-def with_remote(inner: str = "", *, running: bool = True, attributes: str = "") -> etree._Element:
-    """A remote node `r`, connected through n1, with a history; its state stands before those of the cluster nodes."""
-    connection = f'<primitive id="r" {REMOTE}>{attributes}</primitive>'
-    entries = history("r", ("start", 0, 0)).replace(DUMMY, REMOTE) if running else ""
-    root = live_cib(connection + primitive("a") + FENCER, options=FENCING, nodes=2, status={2: entries})
-    status = root.find("status")
-    assert status is not None
-    status.insert(0, etree.fromstring(remote_state("r", inner)))
-    return root
 
 
 def test_history_of_a_remote_node_waits_for_its_connection() -> None:

@@ -6,8 +6,8 @@ import pytest
 from lxml import etree
 
 from tests.build import history, live_cib, primitive
-from tests.unit.core.scheduler.test_colocated_clones import clone, ordered, promotion
-from tests.unit.core.scheduler.test_schedule import actions
+from tests.unit.core.scheduler.colocated_clones_helpers import clone, ordered, promotion
+from tests.unit.core.scheduler.schedule_helpers import actions
 
 LEFT = 'in_ccm="false" crmd="offline" join="down" expected="down" holding="boot-1"'
 MAINTENANCE = '<instance_attributes id="m"><nvpair id="m-m" name="maintenance" value="true"/></instance_attributes>'

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.build import history, live_cib, primitive
-from tests.unit.core.scheduler.test_schedule import actions
+from tests.unit.core.scheduler.schedule_helpers import actions
 
 
 @pytest.mark.parametrize(("schema", "moves"), [("pacemaker-2.0", False), ("pacemaker-3.0", True)])

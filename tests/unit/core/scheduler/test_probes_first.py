@@ -9,9 +9,9 @@ from quorate.core.scheduler import schedule
 from quorate.core.scheduler.actions import probe_orders
 from quorate.core.scheduler.working_set import Action, Node, Resource
 from tests.build import NOW, history, live_cib, primitive
-from tests.unit.core.scheduler.test_colocated_clones import clone, colocated, ordered, promotion
-from tests.unit.core.scheduler.test_schedule import DUMMY
-from tests.unit.core.scheduler.test_under_way import Plan, begun
+from tests.unit.core.scheduler.colocated_clones_helpers import clone, colocated, ordered, promotion
+from tests.unit.core.scheduler.schedule_helpers import DUMMY
+from tests.unit.core.scheduler.under_way_helpers import Plan, begun
 
 
 def waits_for(version: str, notify: str, known: str, here: str = "", **partition: str) -> set[str | None]:

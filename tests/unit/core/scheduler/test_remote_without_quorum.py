@@ -6,7 +6,7 @@ import pytest
 from lxml import etree
 
 from tests.build import history, live_cib, primitive
-from tests.unit.core.scheduler.test_schedule import DUMMY, actions
+from tests.unit.core.scheduler.schedule_helpers import DUMMY, actions
 
 REMOTE = 'class="ocf" provider="pacemaker" type="remote"'
 DEVICE = '<primitive id="f" class="stonith" type="fence_x"/>'

@@ -8,7 +8,7 @@ from lxml import etree
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.placement.criteria import RETRY_MS
 from tests.build import NOW, live_cib
-from tests.unit.core.scheduler.test_schedule import actions
+from tests.unit.core.scheduler.schedule_helpers import actions
 
 LOCK = 'class="ocf" provider="quorate" type="lock"'
 SHELF = 'class="ocf" provider="heartbeat" type="makeRAID"'

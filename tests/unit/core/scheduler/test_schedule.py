@@ -11,12 +11,7 @@ from quorate.model.values import INFINITY, add_scores, parse_score, score_text
 from tests.build import NOW, history, live_cib, primitive
 from tests.unit.core.scheduler.graph_reading import from_element
 
-DUMMY = 'class="ocf" provider="pacemaker" type="Dummy"'
-
-
-def actions(root: etree._Element) -> set[tuple[str, str | None]]:
-    graph = schedule(root, NOW).graph
-    return {(action.key, action.node) for synapse in graph.synapses for action in synapse.actions}
+from .schedule_helpers import actions
 
 
 def test_starts_after_probing_everywhere() -> None:

@@ -12,8 +12,8 @@ from quorate.core.scheduler.working_set import Action, OnFail, Requires, Role, W
 from quorate.model.cib.digests import parameters_digest
 from quorate.model.sentences import Said, say
 from tests.build import NOW, history, live_cib, primitive
-from tests.unit.core.scheduler.test_guests import FENCER, FENCING, remote_state, with_remote
-from tests.unit.core.scheduler.test_schedule import actions
+from tests.unit.core.scheduler.guests_helpers import FENCER, FENCING, remote_state, with_remote
+from tests.unit.core.scheduler.schedule_helpers import actions
 
 UP = 'in_ccm="true" crmd="online" join="member" expected="member"'
 LOST = 'in_ccm="false" crmd="offline" join="down" expected="member"'

@@ -24,7 +24,7 @@ from quorate.store import faults
 from quorate.store import service as module
 from quorate.store.service import StoreService
 from tests.unit.store.alone import Alone
-from tests.unit.store.test_store_service import made
+from tests.unit.store.store_service_helpers import made
 
 BOTH = Crew(1, ("d1", "d2"))
 

@@ -17,11 +17,12 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host.services import lifecycle, survey
 from quorate.host.services.clearing import Clearing
-from quorate.host.services.groups import Groups, NoGroups, own_group
-from quorate.host.services.processes import Process, look, program_of
+from quorate.host.services.groups import Groups, NoGroups
+from quorate.host.services.processes import Process, program_of
 from tests.waiting import until
 
 from .conftest import AgentRig, agent
+from .keeper_helpers import is_gone, needs_groups
 
 # A daemon with workers, which do not mind whether their first process lives.
 DAEMON = """\
@@ -35,16 +36,6 @@ print(os.getpid(), *[os.fork() or (time.sleep(600), os._exit(0)) for _ in range(
 time.sleep(600)
 """
 STOP = 'stop) kill $(cut -d" " -f1 pids) 2>/dev/null; exit 0;;'
-
-
-def has_groups() -> bool:
-    try:
-        return os.access(own_group() / "cgroup.procs", os.W_OK)
-    except NoGroups:
-        return False
-
-
-needs_groups = pytest.mark.skipif(not has_groups(), reason="no control groups can be made here")
 
 
 @pytest.fixture
@@ -62,10 +53,6 @@ def daemon(rig: AgentRig) -> Iterator[AgentRig]:
 def pids(rig: AgentRig) -> list[int]:
     place = rig.root / "pids"
     return [int(pid) for pid in place.read_text().split()] if place.exists() else []
-
-
-def is_gone(pid: int) -> bool:
-    return look(pid) is None
 
 
 def started(rig: AgentRig, **parameters: str) -> list[int]:

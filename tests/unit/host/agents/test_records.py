@@ -13,7 +13,7 @@ from quorate.host.services.records import FORMAT, KeeperRecord, Records
 from tests.waiting import come
 
 from .conftest import AgentRig, agent
-from .test_watching import ALONE, Node, on_node
+from .watching_helpers import ALONE, Node, on_node
 
 # f90bde2e has written this after the start of a service. b1b848a and 8512d10f write no records.
 FORMAT_1 = b'{"first":[[9499,4468631,"/usr/bin/sleep"]],"error":0}'

@@ -16,8 +16,8 @@ from quorate.host.services import clearing, left_running, lifecycle, survey
 from tests.waiting import come, until
 
 from .conftest import AgentRig, agent
-from .test_keeper import is_gone, needs_groups
-from .test_watching import Node, on_node
+from .keeper_helpers import is_gone, needs_groups
+from .watching_helpers import Node, on_node
 
 pytestmark = needs_groups
 

@@ -9,14 +9,10 @@ import signal
 import socket
 import struct
 import subprocess
-from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 
-from quorate.core import events as ev
-from quorate.core.effects import RunAgent
-from quorate.host.agents import AgentRunner
 from quorate.host.services import lifecycle
 from quorate.host.services.exit_status import is_crash, wait_status
 from quorate.host.services.processes import look
@@ -24,55 +20,17 @@ from quorate.host.services.watching import KernelWatch, removed_addresses
 from tests.waiting import come
 
 from .conftest import AgentRig, agent
+from .watching_helpers import ALONE, Node, on_node
 
 # The first process starts another one, and that again if it ends: `mysqld_safe` does so.
 SUPERVISED = """case $1 in
 start) setsid sh -c 'echo $$ >above; while :; do sleep 600 & echo $! >below; wait; done' & until test -s below; do sleep 0.01; done;;
 esac"""
-ALONE = "case $1 in start) setsid sleep 600 & echo $! >above;; esac"
 
 
 @pytest.fixture(autouse=True)
 def settled_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(lifecycle, "SETTLED_S", 0.05)
-
-
-class Node:
-    """A runner on a loop that goes on."""
-
-    def __init__(self, rig: AgentRig) -> None:
-        self.answers: list[ev.AgentExited] = []
-        self.news: list[ev.ServiceNews] = []
-        self.root = rig.root
-        self.runner = AgentRunner(asyncio.get_running_loop(), self._hear, rig.settings)
-        self.runner.prepare()
-
-    def _hear(self, event: ev.AgentExited | ev.MetadataLoaded | ev.ServiceNews) -> None:
-        if isinstance(event, ev.AgentExited):
-            self.answers.append(event)
-        elif isinstance(event, ev.ServiceNews) and event.about == "service":
-            self.news.append(event)
-
-    async def does(self, effect: RunAgent) -> ev.AgentExited:
-        self.answers.clear()
-        self.runner.perform(effect)
-        return (await come(lambda: self.answers))[0]
-
-    async def starts(self) -> None:
-        assert (await self.does(agent("start"))).rc == 0
-        await come(lambda: self.runner.services.watches("r"))
-
-    def kill(self, name: str) -> None:
-        os.kill(int((self.root / name).read_text()), signal.SIGKILL)
-
-
-def on_node(rig: AgentRig, act: Callable[[Node], object]) -> None:
-    async def main() -> None:
-        node = Node(rig)
-        await act(node)  # type: ignore[misc]
-        node.runner.close()
-
-    asyncio.run(main())
 
 
 def test_the_end_of_a_first_process_is_told(rig: AgentRig) -> None:

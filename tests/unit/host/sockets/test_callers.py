@@ -12,7 +12,7 @@ import pytest
 from quorate.host import accounts, clock, ipc
 from quorate.model.ids import SECOND as SECONDS
 from quorate.model.messages import protocol
-from tests.unit.host.sockets.test_ipc import House, asked, inside
+from tests.unit.host.sockets.ipc_helpers import House, asked, inside
 from tests.waiting import PATIENCE_SECONDS
 
 NOBODYS = 4_200_000_000  # no group has it

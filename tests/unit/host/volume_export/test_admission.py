@@ -11,9 +11,9 @@ from quorate.host.volume_export.operations import Operations
 from quorate.host.volume_export.requests import Access
 from tests.waiting import until
 
+from .keeper_helpers import Node, node  # noqa: F401
 from .kernel import FakeSystem
-from .test_keeper import Node, node  # noqa: F401
-from .test_operations import LIO, VOLUME, take
+from .operations_helpers import LIO, VOLUME, take
 
 GROUP = f"{LIO}/iscsi/{VOLUME.target_of('c1')}/tpgt_1"
 ONE, OTHER = "iqn.1993-08.org.debian:one", "iqn.1993-08.org.debian:other"

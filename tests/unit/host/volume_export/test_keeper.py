@@ -10,61 +10,22 @@ import sys
 import threading
 import time
 import xml.etree.ElementTree as ElementTree
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from quorate.host import clock
 from quorate.host.volume_export import requests
-from quorate.host.volume_export.keeper import Keeper, completed
-from quorate.host.volume_export.operations import Operations
+from quorate.host.volume_export.keeper import completed
 from quorate.host.volume_export.requests import Reply, Volume
 from quorate.host.volume_export.system import StepFailed
 from quorate.model.ids import SECOND
-from tests import REPO_ROOT
 from tests.waiting import PATIENCE_SECONDS, until
 
-from .kernel import FakeSight, FakeSystem
-
-AGENT = REPO_ROOT / "agents/resource/quorate/VolumeFront"
-GIVEN = {"set": "md11", "volume": "lun", "serial": "5e711000", "inner": "c1:10.1.0.1;c2:10.1.0.2"}
-CLONE = {"CRM_meta_promoted_max": "1", "CRM_meta_notify": "true", "CRM_meta_on_node": "c1", "CRM_meta_timeout": "60000"}
+from .keeper_helpers import AGENT, Node, node  # noqa: F401 - fixtures
 
 
-class Node:
-    def __init__(self, folder: Path) -> None:
-        self.system, self.run = FakeSystem(folder / "kernel"), folder / "run"
-        (self.run / "fronts").mkdir(parents=True)
-        self.programs = folder / "bin"
-        self.programs.mkdir()
-        for name in ("dmsetup", "iscsiadm", "modprobe", "quorate"):
-            (self.programs / name).write_text("#!/bin/sh\nexit 1\n")
-            (self.programs / name).chmod(0o755)
-        self.keeper = threading.Thread()
-
-    def start_keeper(self) -> None:
-        keeper = Keeper(
-            self.run / "fronts", lambda volume, node: Operations(self.system, volume, node), FakeSight(), completed
-        )  # type: ignore[arg-type]
-        listener = keeper.open()
-        self.keeper = threading.Thread(target=keeper.run, args=(listener,), daemon=True)
-        self.keeper.start()
-
-    def agent(self, action: str, **given: str) -> tuple[int, str]:
-        """Exit code and reason."""
-        named = {f"OCF_RESKEY_{name}": value for name, value in {**GIVEN, **CLONE, **given}.items() if value}
-        environment = {"PATH": f"{self.programs}:{os.environ['PATH']}", "QUORATE_RUN": str(self.run), **named}
-        done = subprocess.run([AGENT, action], env=environment, capture_output=True, text=True, check=False)
-        return done.returncode, done.stderr.removeprefix("ocf-exit-reason:").strip()
-
-
-@pytest.fixture
-def node(tmp_path: Path) -> Iterator[Node]:
-    yield Node(tmp_path)
-
-
-def test_the_life_of_a_front(node: Node) -> None:
+def test_the_life_of_a_front(node: Node) -> None:  # noqa: F811
     assert node.agent("monitor") == (7, "") and node.agent("stop") == (0, "")
     node.start_keeper()
     assert (node.run / "fronts/socket").stat().st_mode & 0o777 == 0o600
@@ -81,7 +42,8 @@ def test_the_life_of_a_front(node: Node) -> None:
 
 
 def test_a_known_front_needs_one_question_and_most_notifications_none(
-    node: Node, monkeypatch: pytest.MonkeyPatch
+    node: Node,  # noqa: F811
+    monkeypatch: pytest.MonkeyPatch,  # noqa: F811
 ) -> None:
     monkeypatch.setattr(
         "quorate.host.volume_export.keeper.IDLE_NS", PATIENCE_SECONDS * SECOND
@@ -105,7 +67,7 @@ def test_a_known_front_needs_one_question_and_most_notifications_none(
 
 
 @pytest.mark.parametrize("answer", [b'{"code":1,"reason":"this node stood still"}\n', b""])
-def test_a_promotion_that_was_refused_is_not_asked_for_again(node: Node, answer: bytes) -> None:
+def test_a_promotion_that_was_refused_is_not_asked_for_again(node: Node, answer: bytes) -> None:  # noqa: F811
     """The second time the keeper would grant it."""
     actions: list[str] = []
 
@@ -125,7 +87,7 @@ def test_a_promotion_that_was_refused_is_not_asked_for_again(node: Node, answer:
     assert actions == ["promote"]
 
 
-def test_the_command_starts_a_keeper_that_ends_by_itself(node: Node) -> None:
+def test_the_command_starts_a_keeper_that_ends_by_itself(node: Node) -> None:  # noqa: F811
     """In the background; a second one finds the first."""
     environment = {**os.environ, "QUORATE_RUN": str(node.run)}
     for _ in range(2):
@@ -137,7 +99,7 @@ def test_the_command_starts_a_keeper_that_ends_by_itself(node: Node) -> None:
     until(lambda: not (node.run / "fronts/socket").exists())
 
 
-def test_a_keeper_waits_for_the_slow_agent_that_has_started_it(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_keeper_waits_for_the_slow_agent_that_has_started_it(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:  # noqa: F811
     late = 0
     now = clock.now
     monkeypatch.setattr(clock, "now", lambda: now() + late)
@@ -149,7 +111,8 @@ def test_a_keeper_waits_for_the_slow_agent_that_has_started_it(node: Node, monke
 
 
 def test_a_keeper_does_not_end_before_the_last_agent_has_its_answer(
-    node: Node, monkeypatch: pytest.MonkeyPatch
+    node: Node,  # noqa: F811
+    monkeypatch: pytest.MonkeyPatch,  # noqa: F811
 ) -> None:
     """A stop may take longer than a keeper without a front stays."""
     sent: list[object] = []
@@ -172,7 +135,7 @@ def test_a_keeper_does_not_end_before_the_last_agent_has_its_answer(
 
 
 @pytest.mark.parametrize("inner", ["c1:10.1.0.1;../../../../evil:10.1.0.2", "c1:10.1.0.1;..:10.1.0.2"])
-def test_a_nodes_name_leads_nowhere_else(node: Node, tmp_path: Path, inner: str) -> None:
+def test_a_nodes_name_leads_nowhere_else(node: Node, tmp_path: Path, inner: str) -> None:  # noqa: F811
     node.start_keeper()
     code, reason = node.agent("start", inner=inner)
     assert code == 1 and "is no name that the kernel could give" in reason
@@ -195,12 +158,12 @@ def test_a_nodes_name_leads_nowhere_else(node: Node, tmp_path: Path, inner: str)
         ({"target": "disk"}, "a name such as iqn."),
     ],
 )
-def test_a_wrong_parameter_is_one_sentence(node: Node, given: dict[str, str], said: str) -> None:
+def test_a_wrong_parameter_is_one_sentence(node: Node, given: dict[str, str], said: str) -> None:  # noqa: F811
     code, reason = node.agent("validate-all", **given)
     assert code == 6 and said in reason and "\n" not in reason
 
 
-def test_what_the_clone_needs(node: Node) -> None:
+def test_what_the_clone_needs(node: Node) -> None:  # noqa: F811
     assert node.agent("validate-all", inner="c1:fd00::1;c2:[fd00::2]:3300") == (0, "")
     assert node.agent("validate-all", client_silence="1500ms", hold_limit="20s") == (0, "")
     assert "notify=true" in node.agent("start", CRM_meta_notify="false")[1]

@@ -17,15 +17,7 @@ from quorate.host.volume_export.requests import Volume
 from quorate.host.volume_export.system import StepFailed, System
 
 from .kernel import FakeSystem
-
-LIO = "/sys/kernel/config/target"
-VOLUME = Volume(
-    set="md11",
-    volume="lun",
-    serial="5e711000",
-    inner={"c1": "10.1.0.1:3261", "c2": "10.1.0.2:3261"},
-    portals={"c1": ("10.0.0.1:3260",), "c2": ("10.0.0.2:3260",)},
-)
+from .operations_helpers import LIO, VOLUME, take
 
 
 @pytest.fixture
@@ -33,11 +25,6 @@ def pair(tmp_path: Path) -> tuple[FakeSystem, FakeSystem]:
     one, other = FakeSystem(tmp_path / "c1"), FakeSystem(tmp_path / "c2")
     one.peer, other.peer = other, one
     return one, other
-
-
-def take(operations: Operations, *steps: interface.Step) -> None:
-    for step in steps:
-        assert operations.carry_out(step, lambda: False)
 
 
 def test_a_volume_is_served_and_lent_and_borrowed(pair: tuple[FakeSystem, FakeSystem]) -> None:

@@ -13,7 +13,7 @@ from quorate.model.settings import ConfiguredNode, Quorum, Settings, UdpLink
 from quorate.model.settings import corosync as corosync_conf
 from quorate.model.settings.corosync_change import corrected, plan
 
-from .test_corosync_conf import parsed
+from .corosync_conf_helpers import parsed
 
 EXTRA = """
 quorum {

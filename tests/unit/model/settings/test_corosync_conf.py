@@ -6,7 +6,6 @@ import shutil
 import subprocess
 from pathlib import Path
 
-import msgspec
 import pytest
 
 from quorate.model.sentences import say, with_remedy
@@ -14,35 +13,7 @@ from quorate.model.settings import Settings
 from quorate.model.settings import corosync as corosync_conf
 from quorate.model.words import SaidError, in_words
 
-TOML = """
-cluster = "shop"
-node = "a"
-engine = "corosync"
-token_ms = {token_ms}
-[[nodes]]
-name = "a"
-id = 1
-[[nodes]]
-name = "b"
-id = 2
-[[nodes]]
-name = "c"
-id = 3
-[[links]]
-name = "net0"
-kind = "udp"
-addresses = {{ a = "10.0.0.1", b = "10.0.0.2", c = "10.0.0.3" }}
-[[links]]
-name = "net1"
-kind = "udp"
-port = 5407
-addresses = {{ a = "10.1.0.1", b = "10.1.0.2", c = "10.1.0.3" }}
-"""
-
-
-def parsed(token_ms: int = 1000, links: int = 2) -> Settings:
-    chosen = Settings.parse(TOML.format(token_ms=token_ms), "quorate.toml")
-    return msgspec.structs.replace(chosen, links=chosen.links[:links])
+from .corosync_conf_helpers import TOML, parsed
 
 
 def found(text: str, severity: str = "error", token_ms: int = 1000) -> list[str]:

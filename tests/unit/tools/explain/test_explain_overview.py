@@ -16,10 +16,10 @@ from quorate.tools.explain import causes
 from quorate.tools.explain.overview import overview
 from tests.build import meta, primitive
 from tests.unit.core.doctor.states import NOW, cluster, up
-from tests.unit.core.doctor.test_verdict import MATRIX, ONE
+from tests.unit.core.doctor.verdict_helpers import MATRIX, ONE
 
-from .test_explain import scenario
-from .test_explain_way_out import failed, histories
+from .explain_helpers import scenario
+from .explain_way_out_helpers import failed, histories
 
 
 def said(name: str) -> list[str]:

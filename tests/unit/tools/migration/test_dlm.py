@@ -7,8 +7,8 @@ import pytest
 from quorate.model.cib import parse_fragment, unsupported
 from quorate.model.words import in_words
 from tests.build import parameters, primitive
+from tests.unit.core.manager.requests_helpers import change
 from tests.unit.core.manager.rig import ManagerRig
-from tests.unit.core.manager.test_requests import change
 
 
 def resource(agent: str, **values: str) -> bytes:

@@ -20,7 +20,7 @@ from quorate.model.settings import Settings
 from quorate.tools.doctor.stored import read_configuration
 from quorate.tools.failure import CommandFailed
 from quorate.tools.migration import peer, steps
-from tests.unit.core.doctor.test_departure import running
+from tests.unit.core.doctor.departure_helpers import running
 
 CONF = """# Größe in latin-1
 totem {

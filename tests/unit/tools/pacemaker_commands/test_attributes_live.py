@@ -9,20 +9,15 @@ import pytest
 from lxml import etree
 
 from quorate.model.messages import protocol
-from quorate.tools import pacemaker_commands
-from quorate.tools.invocation import captured
 from tests.unit.tools.fake_manager import FakeManager
+
+from .attributes_live_helpers import run
 
 
 @pytest.fixture
 def manager(tmp_path: Path) -> Iterator[FakeManager]:
     with FakeManager(str(tmp_path)) as fake:
         yield fake
-
-
-def run(manager: FakeManager, *words: str, **environ: str) -> tuple[int, str, str]:
-    call, out, err = captured(*words, environ={"QUORATE_RUN": manager.directory, **environ})
-    return pacemaker_commands.execute(call), out.getvalue(), err.getvalue()
 
 
 def sets(manager: FakeManager) -> list[protocol.AttributeSet]:

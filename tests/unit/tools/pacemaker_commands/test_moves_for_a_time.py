@@ -8,7 +8,7 @@ import pytest
 from lxml import etree
 
 from quorate.core.scheduler import schedule
-from tests.unit.tools.test_commands import Shell
+from tests.unit.tools.commands_helpers import Shell
 
 LATER = 1_800_000_100
 

@@ -20,7 +20,7 @@ from quorate.model.messages import protocol
 from quorate.tools.commands import resources
 from tests.unit.tools.fake_manager import FakeManager
 
-from .test_attributes_live import run
+from .attributes_live_helpers import run
 
 STOP = b""" <lrm_rsc_op id="web_last_0" operation_key="web_stop_0" operation="stop" call-id="9" rc-code="0" op-status="0"
  interval="0" transition-key="2:2:0:u" transition-magic="0:0;2:2:0:u"/>"""

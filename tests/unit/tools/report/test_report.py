@@ -24,7 +24,7 @@ from quorate.tools.masks import MaskError, Masks
 from quorate.tools.pacemaker_commands import crm_report
 from quorate.tools.report import material
 from tests.build import history, live_cib, primitive
-from tests.unit.core.scheduler.test_schedule import actions
+from tests.unit.core.scheduler.schedule_helpers import actions
 
 CIB = b"""<cib><configuration><resources><primitive id="f"><instance_attributes id="i">
 <nvpair id="a" name="passwd" value="hush"/><nvpair id="b" name="ip" value="10.0.0.1"/>

@@ -2,114 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from pathlib import Path
-
 import click
 import pytest
 
-from quorate.cli import storage_changes
 from quorate.model.cib import Cib
-from quorate.model.storage_sets import storage_of
-from quorate.tools.backends import live
 from quorate.tools.commands import resources
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.storage import works
-from quorate.tools.storage.works import Devices
-from tests.unit.tools.storage.agents import install
-from tests.unit.tools.storage.controllers import BARE, A, B, Controllers, call
-from tests.unit.tools.storage.living import LivingManager
-from tests.unit.tools.storage.machine import Machine
+from tests.unit.tools.storage.controllers import A, B, call
 
-NAMES = [f"/dev/disk/by-id/{name}" for name in "abcde"]
+from .storage_changing_helpers import NAMES, Site, prepared, site  # noqa: F401 - fixtures
+
 OLD, NEW = NAMES[1], NAMES[3]
 
 
-class Site:
-    """`done`: the commands. `broken`: the beginning of one that fails. `here`: the controller at which somebody types."""
-
-    def __init__(self, manager: LivingManager, machine: Machine) -> None:
-        self.manager, self.machine = manager, machine
-        self.done, self.broken, self.here = list[str](), "-", A
-        for number, name in enumerate("abcde"):
-            machine.disk(f"sd{name}", name)
-            if number < 3:
-                self.md(f"dev-sd{name}/state", "in_sync")
-        told = {
-            "level": "raid5",
-            "degraded": "0",
-            "sync_action": "idle",
-            "raid_disks": "3",
-            "consistency_policy": "ppl",
-        }
-        for about, value in told.items():
-            self.md(about, value)
-        self.volume("lun")
-
-    def md(self, about: str, value: str) -> None:
-        file = self.machine.root / "sys/block/md11/md" / about
-        file.parent.mkdir(parents=True, exist_ok=True)
-        file.write_text(f"{value}\n")
-
-    def volume(self, name: str) -> None:
-        (self.machine.root / "dev/vmd11").mkdir(exist_ok=True)
-        (self.machine.root / "dev/vmd11" / name).touch()
-
-    def execute(self, command: tuple[str, ...]) -> None:
-        line = " ".join(command)
-        self.done.append(line)
-        if line.startswith(self.broken):
-            raise CommandFailed(Exit.ERROR, f"`{line}` failed: no")
-
-    def sets(self) -> dict[str, list[str]]:
-        return {each.name: [volume.name for volume in each.volumes] for each in storage_of(self.manager.cib.root).sets}
-
-
-@pytest.fixture(scope="module")
-def prepared(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    place = tmp_path_factory.mktemp("home")
-    found = Controllers(place / "cib.xml")
-    found.file.write_text(BARE)
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("OCF_ROOT", install(place / "ocf"))
-        patch.setenv("CIB_file", str(found.file))
-        words = (
-            "--disks",
-            ",".join(NAMES[:3]),
-            "--volume",
-            "lun",
-            "--home",
-            A,
-            "--export",
-            "iscsi",
-            "--portal",
-            f"{A}:10.0.0.1",
-        )
-        assert call("create", "md11", *words, "--portal", f"{B}:10.0.0.2", "--yes").return_value == 0
-        found.settle()
-    return place
-
-
-def sited(manager: LivingManager, prepared: Path, place: Path, patch: pytest.MonkeyPatch) -> Site:
-    patch.setenv("OCF_ROOT", str(prepared / "ocf"))
-    patch.setenv("QUORATE_RUN", str(place))
-    machine = Machine(place / "machine")
-    found = Site(manager, machine)
-    patch.setattr(live.LiveBackend, "local_node", lambda backend: found.here)
-    patch.setattr(storage_changes, "Devices", lambda: Devices(str(machine.root)))
-    patch.setattr("quorate.tools.storage.disks.ask_agent", lambda *given: None)
-    patch.setattr(works, "execute", found.execute)
-    return found
-
-
-@pytest.fixture
-def site(prepared: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Site]:
-    with LivingManager(str(tmp_path)) as manager:
-        manager.cib = Cib.parse((prepared / "cib.xml").read_bytes())
-        yield sited(manager, prepared, tmp_path, monkeypatch)
-
-
-def test_a_disk_that_works_is_in_use_until_its_data_is_copied(site: Site) -> None:
+def test_a_disk_that_works_is_in_use_until_its_data_is_copied(site: Site) -> None:  # noqa: F811
     dry = call("replace", "md11", OLD, NEW, "--dry-run")
     assert f"mdadm /dev/md11 --replace {OLD} --with {NEW}" in dry.output and site.done == []
     done = call("replace", "md11", OLD, NEW, "--yes")
@@ -117,20 +23,20 @@ def test_a_disk_that_works_is_in_use_until_its_data_is_copied(site: Site) -> Non
     assert site.done == [f"mdadm /dev/md11 --add {NEW}", f"mdadm /dev/md11 --replace {OLD} --with {NEW}"]
 
 
-def test_a_spare_of_the_set_can_take_the_place_of_a_disk_that_works(site: Site) -> None:
+def test_a_spare_of_the_set_can_take_the_place_of_a_disk_that_works(site: Site) -> None:  # noqa: F811
     site.md("dev-sdd/state", "spare")
     assert call("replace", "md11", OLD, NEW, "--yes").return_value == 0
     assert site.done == [f"mdadm /dev/md11 --replace {OLD} --with {NEW}"]
 
 
-def test_a_failed_disk_is_replaced(site: Site) -> None:
+def test_a_failed_disk_is_replaced(site: Site) -> None:  # noqa: F811
     site.md("dev-sdb/state", "faulty")
     site.md("degraded", "1")
     assert call("replace", "md11", OLD, NEW, "--yes").return_value == 0
     assert site.done == [f"mdadm /dev/md11 --remove {OLD}", f"mdadm /dev/md11 --add {NEW}"]
 
 
-def test_the_way_back_takes_the_disk_that_was_replaced(site: Site) -> None:
+def test_the_way_back_takes_the_disk_that_was_replaced(site: Site) -> None:  # noqa: F811
     """md keeps it as a broken one."""
     site.md("dev-sdd/state", "faulty,want_replacement")
     assert call("replace", "md11", OLD, NEW, "--yes").return_value == 0
@@ -139,14 +45,14 @@ def test_the_way_back_takes_the_disk_that_was_replaced(site: Site) -> None:
     ]
 
 
-def test_what_was_done_is_taken_back(site: Site) -> None:
+def test_what_was_done_is_taken_back(site: Site) -> None:  # noqa: F811
     site.broken = "mdadm /dev/md11 --replace"
     done = call("replace", "md11", OLD, NEW, "--yes")
     assert done.return_value == Exit.ERROR and "what was done before was taken back" in done.stderr
     assert site.done[-1] == f"mdadm /dev/md11 --remove {NEW}"
 
 
-def test_an_array_with_a_partial_parity_log_grows_without_it(site: Site) -> None:
+def test_an_array_with_a_partial_parity_log_grows_without_it(site: Site) -> None:  # noqa: F811
     done = call("grow", "md11", *NAMES[3:], "--yes")
     assert done.return_value == 0 and "quorate storage extend md11" in done.output
     assert [line.removeprefix("mdadm ") for line in site.done if "--wait" not in line] == [
@@ -159,13 +65,13 @@ def test_an_array_with_a_partial_parity_log_grows_without_it(site: Site) -> None
     ]
 
 
-def test_a_step_without_a_way_back_leaves_the_rest_to_people(site: Site) -> None:
+def test_a_step_without_a_way_back_leaves_the_rest_to_people(site: Site) -> None:  # noqa: F811
     site.broken = "mdadm --grow /dev/md11 --consistency-policy=ppl"
     done = call("grow", "md11", NEW, "--yes")
     assert "what is left to do: on the controller that serves md11: quorate storage grow md11" in done.stderr
 
 
-def test_growing_that_was_cut_off_is_ended_by_the_same_command(site: Site) -> None:
+def test_growing_that_was_cut_off_is_ended_by_the_same_command(site: Site) -> None:  # noqa: F811
     for about, value in {"consistency_policy": "resync", "sync_action": "reshape", "reshape_position": "2048"}.items():
         site.md(about, value)
     assert "still growing" in call("grow", "md11", NEW, "--yes").stderr and site.done == []
@@ -176,7 +82,7 @@ def test_growing_that_was_cut_off_is_ended_by_the_same_command(site: Site) -> No
     ]
 
 
-def test_a_volume_is_extended_with_its_file_system(site: Site) -> None:
+def test_a_volume_is_extended_with_its_file_system(site: Site) -> None:  # noqa: F811
     assert "iscsiadm -m node --rescan" in call("extend", "md11", "lun", "+10G", "--yes").output
     assert site.done == ["pvresize /dev/md11", "lvextend --size +10G vmd11/lun"]
     mounts = site.machine.root / "proc/self/mounts"
@@ -186,7 +92,7 @@ def test_a_volume_is_extended_with_its_file_system(site: Site) -> None:
     assert site.done[-1] == "lvextend --resizefs --size 600G vmd11/lun"
 
 
-def test_a_volume_comes_goes_and_comes_back(site: Site) -> None:
+def test_a_volume_comes_goes_and_comes_back(site: Site) -> None:  # noqa: F811
     done = call("add-volume", "md11", "mail:5G", "--yes")
     assert (done.return_value, done.stderr) == (0, "")
     assert site.done == ["lvcreate --yes --name mail --size 5G vmd11"] and site.sets() == {"md11": ["lun", "mail"]}
@@ -201,7 +107,7 @@ def test_a_volume_comes_goes_and_comes_back(site: Site) -> None:
     assert len(site.done) == 1 and site.sets() == {"md11": ["lun", "mail"]}
 
 
-def test_a_set_is_deleted_when_it_has_stopped(site: Site) -> None:
+def test_a_set_is_deleted_when_it_has_stopped(site: Site) -> None:  # noqa: F811
     before = site.manager.cib.serialize()
     assert call("delete", "md11", "--dry-run").return_value == 0 and site.manager.cib.serialize() == before
     done = call("delete", "md11", "--yes")
@@ -209,7 +115,7 @@ def test_a_set_is_deleted_when_it_has_stopped(site: Site) -> None:
     assert site.sets() == {} and b"md11" not in site.manager.cib.serialize().partition(b"<status")[0]
 
 
-def test_what_is_only_kept_apart_or_likes_to_be_near_stays_when_a_set_is_deleted(site: Site) -> None:
+def test_what_is_only_kept_apart_or_likes_to_be_near_stays_when_a_set_is_deleted(site: Site) -> None:  # noqa: F811
     """Constraints without the score INFINITY bind nothing to the set: a second one that is kept away from it goes on."""
     with_more = site.manager.cib.serialize().replace(
         b"</constraints>",
@@ -233,7 +139,9 @@ def test_what_is_only_kept_apart_or_likes_to_be_near_stays_when_a_set_is_deleted
 
 @pytest.mark.parametrize("trouble", [KeyboardInterrupt(), CommandFailed(Exit.DISCONNECT, "the manager is gone")])
 def test_a_set_goes_on_when_its_deletion_is_interrupted(
-    site: Site, monkeypatch: pytest.MonkeyPatch, trouble: BaseException
+    site: Site,  # noqa: F811
+    monkeypatch: pytest.MonkeyPatch,
+    trouble: BaseException,  # noqa: F811
 ) -> None:
     def wait_for(*given: object) -> bool:
         assert b"target-role" in site.manager.cib.serialize()
@@ -247,7 +155,7 @@ def test_a_set_goes_on_when_its_deletion_is_interrupted(
     assert site.sets() == {"md11": ["lun"]} and b"target-role" not in site.manager.cib.serialize()
 
 
-def test_a_volume_that_cannot_be_extended_leaves_nothing_to_do(site: Site) -> None:
+def test_a_volume_that_cannot_be_extended_leaves_nothing_to_do(site: Site) -> None:  # noqa: F811
     site.broken = "lvextend"
     said = call("extend", "md11", "lun", "+10T", "--yes").stderr
     assert (
@@ -272,7 +180,7 @@ def test_a_volume_that_cannot_be_extended_leaves_nothing_to_do(site: Site) -> No
         (("delete", "md12"), "there is no storage set md12; there are: md11"),
     ],
 )
-def test_bad_input_changes_nothing(site: Site, words: tuple[str, ...], sentence: str) -> None:
+def test_bad_input_changes_nothing(site: Site, words: tuple[str, ...], sentence: str) -> None:  # noqa: F811
     before = site.manager.cib.serialize()
     try:
         said = call(*words, "--yes").stderr
@@ -281,7 +189,7 @@ def test_bad_input_changes_nothing(site: Site, words: tuple[str, ...], sentence:
     assert sentence in said and site.done == [] and site.manager.cib.serialize() == before
 
 
-def test_it_is_typed_where_the_set_is(site: Site) -> None:
+def test_it_is_typed_where_the_set_is(site: Site) -> None:  # noqa: F811
     site.here = B
     done = call("spare", "md11", NEW, "--yes")
     assert f"md11 is on {A}, and this is {B}: type the command there" in done.stderr and site.done == []

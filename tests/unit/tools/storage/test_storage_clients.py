@@ -3,60 +3,21 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from quorate.model.cib import Cib
 from quorate.model.messages import courier
 from quorate.model.secrets import Secret
 from quorate.model.storage_sets import storage_of
 from quorate.tools.failure import Exit
 from quorate.tools.storage import admission
-from tests.unit.tools.storage.agents import install
-from tests.unit.tools.storage.controllers import BARE, A, Controllers, call
-from tests.unit.tools.storage.living import LivingManager
-from tests.unit.tools.storage.test_storage_changing import NAMES, Site, prepared, site, sited  # noqa: F401
+from tests.unit.tools.storage.controllers import A, Controllers, call
+from tests.unit.tools.storage.storage_changing_helpers import NAMES, Site, prepared, site, sited  # noqa: F401
+
+from .storage_clients_helpers import files, given, with_files  # noqa: F401 - fixtures
 
 ONE, OTHER = "iqn.1993-08.org.debian:one", "iqn.1993-08.org.debian:other"
-
-
-def given(site: Site, resource: str, name: str) -> str | None:  # noqa: F811
-    found = site.manager.cib.root.find(f".//primitive[@id='{resource}']/instance_attributes/nvpair[@name='{name}']")
-    return None if found is None else found.get("value")
-
-
-@pytest.fixture(scope="module")
-def with_files(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    place = tmp_path_factory.mktemp("files")
-    found = Controllers(place / "cib.xml")
-    found.file.write_text(BARE)
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("OCF_ROOT", install(place / "ocf"))
-        patch.setenv("CIB_file", str(found.file))
-        words = (
-            "--disks",
-            ",".join(NAMES[:3]),
-            "--volume",
-            "home",
-            "--home",
-            A,
-            "--export",
-            "nfs",
-            "--address",
-            "10.0.0.11/24",
-        )
-        assert call("create", "md11", *words, "--yes").return_value == 0
-        found.settle()
-    return place
-
-
-@pytest.fixture
-def files(with_files: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Site]:
-    with LivingManager(str(tmp_path)) as manager:
-        manager.cib = Cib.parse((with_files / "cib.xml").read_bytes())
-        yield sited(manager, with_files, tmp_path, monkeypatch)
 
 
 def test_a_list_of_clients_is_made_shown_and_taken_back(site: Site) -> None:  # noqa: F811
@@ -96,7 +57,7 @@ def test_a_password_is_on_the_nodes_before_the_configuration_says_so(
     assert given(site, "front-md11", "user") is None and given(site, "front-md11", "password") is None
 
 
-def test_a_volume_with_files_comes_and_goes(files: Site) -> None:
+def test_a_volume_with_files_comes_and_goes(files: Site) -> None:  # noqa: F811
     done = call("add-volume", "md11", "mail:5G", "--yes")
     assert (done.return_value, done.stderr) == (0, "")
     assert [line.split()[0] for line in files.done] == ["lvcreate", "mkfs", "mkdir", "sh"]
@@ -118,7 +79,9 @@ def test_a_volume_with_files_comes_and_goes(files: Site) -> None:
 
 
 def test_a_lost_controller_may_still_serve_files(
-    with_files: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    with_files: Path,  # noqa: F811
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,  # noqa: F811
 ) -> None:
     """Until it is fenced."""
     pair = Controllers(tmp_path / "cib.xml")
@@ -132,18 +95,18 @@ def test_a_lost_controller_may_still_serve_files(
     assert "home: no client reaches the files, because fs-md11-home does not run" in call("status").output
 
 
-def test_files_have_no_password(files: Site) -> None:
+def test_files_have_no_password(files: Site) -> None:  # noqa: F811
     done = call("password", "md11", "web", "--yes")
     assert done.return_value == Exit.USAGE and "passwords are for iSCSI; md11 exports files by NFS" in done.stderr
 
 
-def test_a_failed_step_takes_the_new_volume_back(files: Site) -> None:
+def test_a_failed_step_takes_the_new_volume_back(files: Site) -> None:  # noqa: F811
     files.broken = "mkfs"
     assert "what was done before was taken back" in call("add-volume", "md11", "mail:5G", "--yes").stderr
     assert files.done[-1] == "lvremove --yes vmd11/mail"
 
 
-def test_files_are_for_one_network(files: Site) -> None:
+def test_files_are_for_one_network(files: Site) -> None:  # noqa: F811
     done = call("clients", "md11", "10.0.1.0/24", "--yes")
     assert done.return_value == 0 and "To take it back: quorate storage clients md11 10.0.0.0/24" in done.output
     assert given(files, "export-md11-home", "clientspec") == "10.0.1.0/24"
@@ -165,6 +128,6 @@ def test_what_cannot_be_changes_nothing(site: Site, words: tuple[str, ...], sent
 
 
 @pytest.mark.parametrize("network", ["10.0.0.300", "10.0.1.1/24", "a b", "--all"])
-def test_no_network_changes_nothing(files: Site, network: str) -> None:
+def test_no_network_changes_nothing(files: Site, network: str) -> None:  # noqa: F811
     before = files.manager.cib.serialize()
     assert call("clients", "md11", network, "--yes").return_value and files.manager.cib.serialize() == before

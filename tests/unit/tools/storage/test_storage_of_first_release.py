@@ -20,7 +20,7 @@ from tests.unit.core.doctor.clusters import facts
 from tests.unit.tools.storage.agents import install
 from tests.unit.tools.storage.controllers import BARE, A, B, Controllers, call, in_order
 from tests.unit.tools.storage.living import LivingManager
-from tests.unit.tools.storage.test_storage_changing import Site, sited
+from tests.unit.tools.storage.storage_changing_helpers import Site, sited
 
 MADE = """
 primitive c1 ocf:heartbeat:makeRAID params controller=controller-1\

@@ -10,8 +10,8 @@ from quorate.tools.failure import Exit
 from quorate.tools.simulate.execution import FailedAction
 from tests.unit.tools.storage.controllers import A, B, call
 
-from .test_storage_changing import NAMES, Site, prepared, site  # noqa: F401
-from .test_storage_clients import files, given, with_files  # noqa: F401
+from .storage_changing_helpers import NAMES, Site, prepared, site  # noqa: F401
+from .storage_clients_helpers import files, given, with_files  # noqa: F401
 
 
 def configuration(site: Site) -> str:  # noqa: F811

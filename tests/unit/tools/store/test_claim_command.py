@@ -6,59 +6,22 @@ import contextlib
 import os
 import pty
 import select
-import socket
 import subprocess
 import sys
-import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
 
 from quorate import claims
-from quorate.base import frames
 from quorate.cli.claim import claim
 from quorate.model.store import requests as rq
 from quorate.tools.store import holding
 from tests.waiting import until
 
-Answers = Callable[[object], object]
-
-
-class Played:
-    """Answers each question by `answer`."""
-
-    def __init__(self, directory: Path) -> None:
-        self.answer: Answers = lambda request: rq.Claimed("backup", "n1", is_mine=True)
-        self.asked: list[object] = []
-        self.breaks_off = False  # with the next question
-        self.listener = socket.socket(socket.AF_UNIX)
-        self.listener.bind(str(directory / rq.SOCKET_NAME))
-        self.listener.listen()
-        threading.Thread(target=self._accept, daemon=True).start()
-
-    def _accept(self) -> None:
-        while True:
-            try:
-                connection, _ = self.listener.accept()
-            except OSError:
-                return
-            threading.Thread(target=self._serve, args=(connection,), daemon=True).start()
-
-    def _serve(self, connection: socket.socket) -> None:
-        with connection, contextlib.suppress(ConnectionError):  # a command may be killed before it has its answer
-            while True:
-                try:
-                    question = rq.decode_question(frames.receive(connection, 1 << 20))
-                except (EOFError, OSError):
-                    return
-                self.asked.append(question.request)
-                if self.breaks_off:
-                    self.breaks_off = False
-                    return
-                connection.sendall(frames.frame(rq.encode(rq.Answered(question.number, self.answer(question.request)))))  # type: ignore[arg-type]
+from .claim_command_helpers import Played, guardians
 
 
 @pytest.fixture
@@ -69,17 +32,6 @@ def store(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Played]:
     played.answer = lambda request: rq.Claimed("backup", "", is_mine=False)
     until(lambda: not guardians(tmp_path), "no guardian is left")
     played.listener.close()
-
-
-def guardians(run_dir: Path) -> list[int]:
-    """Return the PIDs of the guardians that use the store in `run_dir`."""
-    pids = []
-    for directory in Path("/proc").glob("[0-9]*"):
-        with contextlib.suppress(OSError):
-            is_guardian = b"quorate.tools.store.guardian" in (directory / "cmdline").read_bytes().split(b"\0")
-            if is_guardian and f"QUORATE_RUN={run_dir}\0".encode() in (directory / "environ").read_bytes():
-                pids.append(int(directory.name))
-    return pids
 
 
 def run(*words: str) -> tuple[int, str]:

@@ -8,7 +8,7 @@ from quorate.model.entries import ShutdownAsked, StopSignal
 from quorate.model.ids import SECOND
 from quorate.tools.history.incidents.entries import EntryKind, facts_of
 
-from .test_onset import account
+from .onset_helpers import account
 from .told import begun, done, fact, runs
 
 AGENT = StopSignal(name="SIGTERM", pid=812, process="Filesystem")

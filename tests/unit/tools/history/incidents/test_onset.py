@@ -5,12 +5,11 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from quorate.analysis.incidents import text
 from quorate.model import entries
 from quorate.model.ids import SECOND
-from quorate.tools.history.incidents.account import incidents
 from quorate.tools.history.incidents.entries import Fact, facts_of
 
+from .onset_helpers import account
 from .told import done, runs
 
 
@@ -34,11 +33,6 @@ def failed(at_s: int, age_s: int | None, *, node: str = "n1", resource: str = "w
     )
     (fact,) = facts_of(at_s * SECOND, result)
     return fact
-
-
-def account(*facts: Fact) -> list[str]:
-    (incident,) = incidents(facts)
-    return list(text.lines(incident, "n2"))
 
 
 def restarted(failure: Fact) -> list[str]:

@@ -1,0 +1,83 @@
+"""What test_access.py shares with other test files."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import msgspec
+import pytest
+
+from quorate.model.messages import protocol
+from quorate.model.settings.agreed import Agreed
+
+from .people import SECRET, PeopleCluster
+
+PERMISSION = 4
+
+
+class Sample(msgspec.Struct):
+    """`within`: what the lists of olga grant, or of rita too where it is read. `beyond`: the same request about what they do not."""
+
+    within: protocol.Request
+    beyond: protocol.Request | None = None
+
+
+def option(name: str, value: str) -> dict[str, Any]:
+    pair = f'<nvpair id="o-{name[0]}" name="{name}" value="{value}"/>'
+    xml = f'<crm_config><cluster_property_set id="o">{pair}</cluster_property_set></crm_config>'
+    return {"kind": "modify", "section": "crm_config", "xml": xml.encode()}
+
+
+def samples(key: str, agreed: Agreed) -> list[Sample]:
+    """`key`: makes the ids of the requests unique, and what is written new. What would stop or fence a node is asked for one that does not
+    exist: who may not ask is told so all the same."""
+    common: dict[str, Any] = {"serial": 1}
+    named: dict[str, Any] = {"serial": 1, "request": key}
+    other: dict[str, Any] = {"serial": 1, "request": f"{key}-beyond"}
+    return [
+        Sample(protocol.CibQuery(**common), protocol.CibQuery(**common, section="crm_config")),
+        Sample(protocol.StatusQuery(**common), protocol.StatusQuery(**common)),
+        Sample(protocol.AttributeQuery(**common, name="colour"), protocol.AttributeQuery(**common, name="passwd")),
+        Sample(
+            protocol.CibChange(**named, **option("batch-limit", "3")),
+            protocol.CibChange(**other, **option("passwd", SECRET + key)),
+        ),
+        Sample(protocol.ClearHistory(**named, resource="web"), protocol.ClearHistory(**other, resource="db")),
+        Sample(protocol.Fate(**named)),
+        Sample(protocol.Metadata(**common, agent="ocf:heartbeat:Dummy")),
+        Sample(protocol.WaitIdle(**common, timeout_ms=1)),
+        Sample(protocol.AnswerGiven(**common, token="none")),
+        Sample(protocol.AnswerQuery(**common, token="none")),
+        Sample(protocol.AttributeSet(**named, name="size", value="1")),
+        Sample(protocol.ResourceFail(**named, resource="none", node="n1")),
+        Sample(protocol.FenceAsked(**named, target="n9", action="off")),
+        Sample(protocol.FenceConfirmed(**named, target="n9")),
+        Sample(protocol.FenceDevices(**common)),
+        Sample(protocol.FenceHistory(**common), protocol.FenceHistory(**other, clear=True)),
+        Sample(protocol.NodeRemove(**named, node="n9")),
+        Sample(protocol.Shutdown(**named, node="n9")),
+        Sample(protocol.TakeoverAsked(**named, node="n9", word="no")),
+        Sample(protocol.ArbitersQuery(**common)),
+        Sample(protocol.TroublesQuery(**common)),
+        Sample(protocol.AlertRaised(**common)),
+        Sample(protocol.Agents(**common)),
+        Sample(protocol.Subscribe(**common)),
+        Sample(protocol.SettingsQuery(**common)),
+        Sample(protocol.SettingsChange(**named, next=agreed)),
+        Sample(protocol.UpdateChange(**named, verb="resume")),
+    ]
+
+
+@pytest.fixture(scope="module")
+def agreed(cluster: PeopleCluster) -> Agreed:
+    (told,) = cluster.ask("root", [protocol.SettingsQuery(serial=1)])
+    assert isinstance(told, protocol.SettingsReply) and told.agreed is not None
+    return told.agreed
+
+
+def is_refused(answer: protocol.Answer | None) -> bool:
+    return answer is None or getattr(answer, "rc", 0) == PERMISSION
+
+
+def as_user(name: str, *command: str) -> list[str]:
+    return ["setpriv", f"--reuid={name}", f"--regid={name}", "--init-groups", *command]

@@ -1,0 +1,71 @@
+"""What test_store_upgraded.py shares with other test files."""
+
+from __future__ import annotations
+
+import dataclasses
+from pathlib import Path
+
+import pytest
+
+from quorate.lab import Laboratory
+from quorate.lab.kernel import boottime_ns
+from quorate.lab.stacks import FLOATING, QuorateStack
+from quorate.lab.stacks.quorate import BIN
+
+from .daily_cluster import ADDRESS, BASE, SETTINGS, Daily
+
+TOP = Path(__file__).parents[2]
+NODES = ("n1", "n2")
+START = "/etc/quorate/start"
+
+OLD_START = f'PYTHONPATH={{old}}/src exec {BIN}/python -Pm quorate.command run --config {SETTINGS} "$@"\n'
+
+
+class Pair(Daily):
+    def __init__(self, old: Path) -> None:
+        self.nodes, self.viewer = NODES, "n1"
+        self.stack = QuorateStack()
+        if problem := self.stack.missing():
+            pytest.skip(problem)
+        self.old_start = OLD_START.format(old=old)
+        plan = self.stack.plan(NODES, observe=[FLOATING], two_node=True)
+        files = {**plan.files, START: (self.old_start, 0o644)}
+        plan = dataclasses.replace(
+            plan, boot=(("/bin/sh", START),), files=files, keep_paths=(*plan.keep_paths, str(old))
+        )
+        self.lab = Laboratory(plan)
+        self.began = boottime_ns()
+        try:
+            self.lab.power_on()
+            self.stack.all_online(self.lab)
+            self.crm(
+                "-F",
+                "-w",
+                "configure",
+                "load",
+                "replace",
+                "-",
+                stdin=BASE.replace(" n3", "") + ADDRESS.partition("location")[0],
+            )
+        except BaseException:
+            self.lab.close()
+            raise
+
+    def start(self, node: str) -> None:
+        self.lab.run(node, ["sh", "-c", f"setsid sh {START} </dev/null >>/var/log/boot-0.log 2>&1 &"])
+
+    def change(self, node: str, start: str) -> None:
+        """To another release."""
+        self.stop(node)
+        self.lab.run(node, ["sh", "-c", f"cat > {START}"], input=start)
+        self.start(node)
+        self.stack.all_online(self.lab)
+        self.idle()
+
+    def sh(self, command: str) -> None:
+        for node in NODES:
+            self.lab.run(node, ["sh", "-c", command])
+
+    def store(self, node: str, *words: str) -> tuple[int, str]:
+        done = self.lab.run(node, ["quorate", *words], check=False)
+        return done.returncode, done.stdout + done.stderr

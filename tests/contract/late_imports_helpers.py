@@ -1,0 +1,36 @@
+"""What test_late_imports.py shares with other test files."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+TOP = Path(__file__).resolve().parents[2]
+OLD, NEWER, LAST = "4089d070", "dc975d0e", "57665f1d"
+RELEASED = "f90bde2e"
+OF_THE_COURIER = {  # it is started again; a drill or an update asks it
+    OLD: {},  # no release loads its former modules late
+    NEWER: {"quorate.peer_requests.answers": "AnswerSocket", "quorate.peer_requests.readiness": "could_start"},
+}
+OF_THE_COURIER[LAST] = OF_THE_COURIER[RELEASED] = OF_THE_COURIER[NEWER]
+
+
+def modules_of(release: str, place: Path) -> str:
+    """The directory with the modules of a release."""
+    archive = subprocess.run(["git", "-C", str(TOP), "archive", release, "src"], capture_output=True, check=False)
+    if archive.returncode:
+        pytest.skip(f"the history of this checkout has no commit {release}: git fetch --unshallow")
+    subprocess.run(["tar", "-x", "-C", str(place)], input=archive.stdout, check=True)
+    return str(place / "src")
+
+
+def output_of(script: str, *words: str, **variables: str) -> bytes:
+    done = subprocess.run(
+        [sys.executable, "-BPc", script, *words], env={**os.environ, **variables}, capture_output=True, check=False
+    )
+    assert done.returncode == 0, done.stderr.decode()
+    return done.stdout

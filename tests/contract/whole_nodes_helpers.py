@@ -1,0 +1,64 @@
+"""What test_whole_nodes.py shares with other test files."""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import sys
+from collections.abc import Callable
+from pathlib import Path
+
+from quorate.host.manager_client import ask
+from quorate.host.sockets.exchange import NotRunning
+from quorate.model.messages import protocol
+from tests.waiting import until as wait_until
+
+from .real_engines import RealNode
+
+STALL_MS = 10_000  # of real managers
+
+
+class WholeNode:
+    """One node: its supervisor, and what its processes are."""
+
+    def __init__(self, node: RealNode) -> None:
+        self.node = node
+        self.process: subprocess.Popen[bytes] | None = None
+        text = node.config.read_text()
+        node.config.write_text('self_fence_command = ["/bin/true"]\n' + text)
+
+    def start(self) -> None:
+        environment = {key: value for key, value in os.environ.items() if key != "QUORATE_RUN"}
+        environment["QUORATE_BOOT_ID"] = f"boot-{self.node.number}-{os.getpid()}"
+        command = [sys.executable, "-m", "quorate.command", "run", "--config", str(self.node.config)]
+        with open(self.node.directory / "stderr", "ab") as errors:
+            self.process = subprocess.Popen(command, stderr=errors, env=environment)
+
+    def children(self) -> dict[str, int]:
+        """Process ids of what the supervisor runs, by the name that `ps` shows."""
+        assert self.process is not None
+        found = {}
+        with open(f"/proc/{self.process.pid}/task/{self.process.pid}/children") as file:
+            for process in file.read().split():
+                try:
+                    found[Path(f"/proc/{process}/comm").read_text().strip()] = int(process)
+                except (FileNotFoundError, ProcessLookupError):
+                    continue  # it has just ended
+        return found
+
+    def kill(self, name: str) -> int:
+        process = self.children()[name]
+        os.kill(process, signal.SIGKILL)
+        return process
+
+    def status(self) -> protocol.StatusReply | None:
+        try:
+            reply = ask(self.node.directory / "run" / "manager.sock", protocol.StatusQuery(serial=1, cib=False), 20)
+        except NotRunning:
+            return None
+        return reply if isinstance(reply, protocol.StatusReply) else None
+
+
+def until(ready: Callable[[], bool], nodes: list[WholeNode]) -> None:
+    wait_until(ready, lambda: "\n".join(node.node.said()[-3000:] for node in nodes))

@@ -1,0 +1,55 @@
+"""What test_fencer.py shares with other test files."""
+
+from __future__ import annotations
+
+from quorate.model import entries
+from tests.build import device
+from tests.unit.core.controller.rig import ControllerRig, cib_with
+
+DEVICE = device("f", pcmk_host_list="n1 n2 n3", pcmk_reboot_retries="1", pcmk_off_retries="1", pcmk_on_retries="1")
+
+
+def rig_with(resources: str = DEVICE, node: str = "n1", topology: str = "") -> ControllerRig:
+    rig = ControllerRig(cib_with(resources=resources, topology=topology), node=node)
+    rig.dc = "n1"
+    rig.all_online()
+    return rig
+
+
+def want(rig: ControllerRig, target: str = "n3", action: str = "reboot", delay_ms: int = 0) -> None:
+    """As the controller does: the effects go the usual way."""
+    effects = rig.fencer.want(
+        target, action, cause="lost", delay_ms=delay_ms, timeout_ms=60_000, now=rig.now, state=rig.state
+    )
+    rig.carry(effects)
+
+
+def requests(rig: ControllerRig) -> list[entries.FenceRequest]:
+    return [entry for entry in rig.logged if isinstance(entry, entries.FenceRequest)]
+
+
+def results(rig: ControllerRig) -> list[entries.FenceResult]:
+    return [entry for entry in rig.logged if isinstance(entry, entries.FenceResult)]
+
+
+def request_for(executor: str, target: str = "n3", **changes: object) -> entries.FenceRequest:
+    facts: dict[str, object] = {
+        "id": "r1",
+        "target": target,
+        "boot_id": f"boot-{target}",
+        "action": "reboot",
+        "origin": "n1",
+        "client": "test",
+        "executor": executor,
+        "devices": ("f",),
+        "timeout_ms": 60_000,
+        "delay_ms": 0,
+        "cause": "lost",
+        "at": 0,
+    }
+    return entries.FenceRequest(**(facts | changes))  # type: ignore[arg-type]
+
+
+def lost(rig: ControllerRig, node: str = "n3") -> None:
+    rig.presence(**{node: "lost"})
+    rig.situation()

@@ -1,0 +1,25 @@
+"""What test_watchdog_fencing.py shares with other test files."""
+
+from __future__ import annotations
+
+from quorate.model.ids import MILLISECOND
+from tests.unit.core.controller.rig import ControllerRig, cib_with
+
+WATCHDOG = {"have-watchdog": "true", "stonith-watchdog-timeout": "10s"}
+
+
+def rig_with(options: dict[str, str], node: str = "n1", resources: str = "", topology: str = "") -> ControllerRig:
+    rig = ControllerRig(cib_with(options, resources=resources, topology=topology), node=node)
+    rig.dc = "n1"
+    rig.presence(n1="online", n2="online", n3="online")
+    rig.situation(exclusive=True, watchdogs=("n1", "n2", "n3"))
+    return rig
+
+
+def promise_of_n3(rig: ControllerRig, wait_ms: int = 8_000) -> dict[str, object]:
+    """Return what the situation says of n3 if the wait for its promise begins now."""
+    return {
+        "lapses": (("n3", wait_ms),),
+        "lapsed_at": (("n3", rig.now + wait_ms * MILLISECOND),),
+        "watchdogs": ("n1", "n2", "n3"),
+    }

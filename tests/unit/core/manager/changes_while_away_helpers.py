@@ -1,0 +1,26 @@
+"""What test_changes_while_away.py shares with other test files."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from quorate.model.arbiters import Arbiter
+from quorate.model.settings import changes
+from quorate.model.settings.agreed import Agreed
+
+LOCK = Arbiter(name="office", kind="lock", options={"url": "https://lock.example.net:5480", "token_file": "/token"})
+Change = Callable[[Agreed], Agreed]
+
+CHANGES: dict[str, Change] = {
+    "arbiter remove": lambda agreed: changes.arbiter_removed(agreed, "office"),
+    "arbiter change": lambda agreed: changes.arbiter_changed(
+        agreed, "office", {"url": "https://lock2.example.net:5480"}
+    ),
+    "arbiter add": lambda agreed: changes.arbiter_added(
+        agreed, "second", "lock", {"url": "https://lock3.example.net:5480", "token_file": "/token"}
+    ),
+    "node rename": lambda agreed: changes.node_renamed(agreed, "n2", "n12"),
+    "node remove": lambda agreed: changes.node_removed(agreed, "n2"),
+    "node add": lambda agreed: changes.node_added(agreed, "n9", ["10.0.0.9"]),
+    "set": lambda agreed: changes.options_set(agreed, {"token_ms": "2000"}),
+}

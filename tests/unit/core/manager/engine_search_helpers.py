@@ -1,0 +1,45 @@
+"""What test_engine_search.py shares with other test files."""
+
+from __future__ import annotations
+
+import msgspec
+
+from quorate.model.ids import SECOND
+from quorate.model.settings.agreed import Agreed
+from quorate.simulation import idle
+from quorate.simulation.campaigns.life.cluster import AdministeredCluster
+from quorate.simulation.world import World
+
+
+class Life(AdministeredCluster):
+    def __init__(self, *names: str) -> None:
+        super().__init__(World(1), names)
+        self.until(self.is_calm)
+
+    def until(self, is_so: object, longest_s: int = 120) -> None:
+        assert callable(is_so)
+        assert self.wait(is_so, longest_s * SECOND), "\n".join([*list(self.world.trace)[-60:], idle.busy(self)])
+
+    def is_calm(self) -> bool:
+        found = [self.agreed(name) for name in self.nodes]
+        is_agreed = all(each is not None and each.former is None and each == found[0] for each in found)
+        return is_agreed and not idle.busy(self) and not idle.missing(self)
+
+    @property
+    def engines(self) -> dict[str, str]:
+        return {name: node.runs_engine for name, node in self.nodes.items()}
+
+    def present_of(self, name: str) -> Agreed:
+        agreed = self.agreed(name)
+        assert agreed is not None
+        return agreed
+
+    def change_engine(self, engine: str = "corosync") -> tuple[str, str]:
+        """Some node has agreed with the others on another engine when one that has not loses its power: (that one, some other)."""
+        first = next(iter(self.nodes))
+        self.ask_later(first, msgspec.structs.replace(self.present_of(first), engine=engine))
+        while not (having := [name for name in self.nodes if self.present_of(name).engine == engine]):
+            self.world.step()
+        lost = max(set(self.nodes) - set(having))
+        self.nodes[lost].power_off()
+        return lost, having[0]

@@ -1,0 +1,36 @@
+"""What test_restricted.py shares with other test files."""
+
+from __future__ import annotations
+
+import itertools
+from typing import Any
+
+from quorate.model.messages import protocol
+from quorate.tools.client import _expect
+
+from .rig import ManagerRig
+
+
+class UserWire:
+    """The way of one user to the manager."""
+
+    client = user = ""
+
+    def __init__(self, node: ManagerRig, who: str) -> None:
+        self._node, self._who = node, who
+        self._serials = itertools.count(1)
+
+    def new_key(self) -> str:
+        return f"{self._who}-{next(self._serials)}"
+
+    def next_serial(self) -> int:
+        return next(self._serials)
+
+    def ask(self, request: protocol.Request, answer: type[Any], *, timeout: float = 0) -> Any:
+        return _expect(self._node.ask(request, user=self._who), answer)
+
+    def change(self, request: protocol.Request, request_key: str, *, timeout: float = 0) -> protocol.Reply:
+        return self.ask(request, protocol.Reply)
+
+    def close(self) -> None:
+        pass

@@ -1,0 +1,15 @@
+"""What test_tags.py shares with other test files."""
+
+from __future__ import annotations
+
+from quorate.core import events as ev
+from quorate.core.manager import Manager, ManagerConfiguration
+from quorate.model.entries import Position
+
+STARTED = ev.Started(
+    boot_id="b", incarnation=1, stored=ev.StoredState(promised=0, position=Position(0, 0), cib=None), wall=5
+)
+
+
+def new_manager() -> Manager:
+    return Manager(ManagerConfiguration(cluster="c", node="n1", nodes=(("n1", 1, 1), ("n2", 2, 1))))

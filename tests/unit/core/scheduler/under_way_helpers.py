@@ -1,0 +1,62 @@
+"""What test_under_way.py shares with other test files."""
+
+from __future__ import annotations
+
+from lxml import etree
+
+from quorate.core.scheduler import schedule
+from quorate.model.cib import Cib
+from quorate.model.cib.status import record_pending
+from quorate.model.entries import ActionRequest
+from quorate.model.graph import Action, Graph
+from tests.build import NOW
+
+
+def begun(root: etree._Element, *operations: tuple[str, str, str], **meta: str) -> etree._Element:
+    """With operations (resource, task, node) that were asked for and have not ended; their keys end with TASK-NODE."""
+    document = Cib.parse(etree.tostring(root))
+    for number, (name, task, node) in enumerate(operations, 9):
+        request = ActionRequest(
+            key=f"9:{number}:0:{task}-{node}",
+            node=node,
+            executor=node,
+            resource=name,
+            agent_class="ocf",
+            provider="pacemaker",
+            agent="Dummy",
+            operation=task,
+            interval_ms=0,
+            timeout_ms=20_000,
+            target_rc=0,
+            parameters={},
+            meta=meta,
+        )
+        assert record_pending(document, request)
+    return etree.fromstring(document.serialize())
+
+
+class Plan:
+    def __init__(self, root: etree._Element) -> None:
+        self.graph: Graph = schedule(root, NOW).graph
+        self.inputs = {action.id: synapse.inputs for synapse in self.graph.synapses for action in synapse.actions}
+        self.actions = [action for synapse in self.graph.synapses for action in synapse.actions]
+
+    def find(self, key: str, node: str | None = None) -> Action | None:
+        return next((one for one in self.actions if one.key == key and node in (None, one.node)), None)
+
+    def get(self, key: str, node: str | None = None) -> Action:
+        found = self.find(key, node)
+        assert found is not None, sorted((one.key, one.node or "") for one in self.actions)
+        return found
+
+    def waits(self, then: Action, first: Action) -> bool:
+        seen, work = set(), [then.id]
+        while work:
+            for number in self.inputs[work.pop()]:
+                if number not in seen:
+                    seen.add(number)
+                    work.append(number)
+        return first.id in seen
+
+    def adopted(self) -> set[tuple[str, str | None]]:
+        return {(one.key, one.node) for one in self.actions if one.under_way}

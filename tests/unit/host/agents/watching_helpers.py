@@ -1,0 +1,55 @@
+"""What test_watching.py shares with other test files."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import signal
+from collections.abc import Callable
+
+from quorate.core import events as ev
+from quorate.core.effects import RunAgent
+from quorate.host.agents import AgentRunner
+from tests.waiting import come
+
+from .conftest import AgentRig, agent
+
+ALONE = "case $1 in start) setsid sleep 600 & echo $! >above;; esac"
+
+
+class Node:
+    """A runner on a loop that goes on."""
+
+    def __init__(self, rig: AgentRig) -> None:
+        self.answers: list[ev.AgentExited] = []
+        self.news: list[ev.ServiceNews] = []
+        self.root = rig.root
+        self.runner = AgentRunner(asyncio.get_running_loop(), self._hear, rig.settings)
+        self.runner.prepare()
+
+    def _hear(self, event: ev.AgentExited | ev.MetadataLoaded | ev.ServiceNews) -> None:
+        if isinstance(event, ev.AgentExited):
+            self.answers.append(event)
+        elif isinstance(event, ev.ServiceNews) and event.about == "service":
+            self.news.append(event)
+
+    async def does(self, effect: RunAgent) -> ev.AgentExited:
+        self.answers.clear()
+        self.runner.perform(effect)
+        return (await come(lambda: self.answers))[0]
+
+    async def starts(self) -> None:
+        assert (await self.does(agent("start"))).rc == 0
+        await come(lambda: self.runner.services.watches("r"))
+
+    def kill(self, name: str) -> None:
+        os.kill(int((self.root / name).read_text()), signal.SIGKILL)
+
+
+def on_node(rig: AgentRig, act: Callable[[Node], object]) -> None:
+    async def main() -> None:
+        node = Node(rig)
+        await act(node)  # type: ignore[misc]
+        node.runner.close()
+
+    asyncio.run(main())

@@ -1,0 +1,12 @@
+"""What test_onset.py shares with other test files."""
+
+from __future__ import annotations
+
+from quorate.analysis.incidents import text
+from quorate.tools.history.incidents.account import incidents
+from quorate.tools.history.incidents.entries import Fact
+
+
+def account(*facts: Fact) -> list[str]:
+    (incident,) = incidents(facts)
+    return list(text.lines(incident, "n2"))

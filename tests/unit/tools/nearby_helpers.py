@@ -1,0 +1,19 @@
+"""What test_nearby.py shares with other test files."""
+
+from __future__ import annotations
+
+from lxml import etree
+
+from quorate.core.scheduler import unpack
+from quorate.tools.commands import resources
+from quorate.tools.pacemaker_commands import resource_request
+
+NOW = 1_700_000_000
+
+
+def places(text: bytes, name: str, *, narrowed: bool) -> list[resources.Location]:
+    root = etree.fromstring(text)
+    if narrowed:
+        resource_request.narrow(root, name)
+    ws = unpack(root, NOW)
+    return resources.locations(resources.require(ws, name, anonymous=True), name)

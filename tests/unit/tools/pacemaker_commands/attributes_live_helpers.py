@@ -1,0 +1,12 @@
+"""What test_attributes_live.py shares with other test files."""
+
+from __future__ import annotations
+
+from quorate.tools import pacemaker_commands
+from quorate.tools.invocation import captured
+from tests.unit.tools.fake_manager import FakeManager
+
+
+def run(manager: FakeManager, *words: str, **environ: str) -> tuple[int, str, str]:
+    call, out, err = captured(*words, environ={"QUORATE_RUN": manager.directory, **environ})
+    return pacemaker_commands.execute(call), out.getvalue(), err.getvalue()

@@ -1,0 +1,106 @@
+"""What test_storage_changing.py shares with other test files."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from quorate.cli import storage_changes
+from quorate.model.cib import Cib
+from quorate.model.storage_sets import storage_of
+from quorate.tools.backends import live
+from quorate.tools.failure import CommandFailed, Exit
+from quorate.tools.storage import works
+from quorate.tools.storage.works import Devices
+from tests.unit.tools.storage.agents import install
+from tests.unit.tools.storage.controllers import BARE, A, B, Controllers, call
+from tests.unit.tools.storage.living import LivingManager
+from tests.unit.tools.storage.machine import Machine
+
+NAMES = [f"/dev/disk/by-id/{name}" for name in "abcde"]
+
+
+class Site:
+    """`done`: the commands. `broken`: the beginning of one that fails. `here`: the controller at which somebody types."""
+
+    def __init__(self, manager: LivingManager, machine: Machine) -> None:
+        self.manager, self.machine = manager, machine
+        self.done, self.broken, self.here = list[str](), "-", A
+        for number, name in enumerate("abcde"):
+            machine.disk(f"sd{name}", name)
+            if number < 3:
+                self.md(f"dev-sd{name}/state", "in_sync")
+        told = {
+            "level": "raid5",
+            "degraded": "0",
+            "sync_action": "idle",
+            "raid_disks": "3",
+            "consistency_policy": "ppl",
+        }
+        for about, value in told.items():
+            self.md(about, value)
+        self.volume("lun")
+
+    def md(self, about: str, value: str) -> None:
+        file = self.machine.root / "sys/block/md11/md" / about
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text(f"{value}\n")
+
+    def volume(self, name: str) -> None:
+        (self.machine.root / "dev/vmd11").mkdir(exist_ok=True)
+        (self.machine.root / "dev/vmd11" / name).touch()
+
+    def execute(self, command: tuple[str, ...]) -> None:
+        line = " ".join(command)
+        self.done.append(line)
+        if line.startswith(self.broken):
+            raise CommandFailed(Exit.ERROR, f"`{line}` failed: no")
+
+    def sets(self) -> dict[str, list[str]]:
+        return {each.name: [volume.name for volume in each.volumes] for each in storage_of(self.manager.cib.root).sets}
+
+
+@pytest.fixture(scope="module")
+def prepared(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    place = tmp_path_factory.mktemp("home")
+    found = Controllers(place / "cib.xml")
+    found.file.write_text(BARE)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("OCF_ROOT", install(place / "ocf"))
+        patch.setenv("CIB_file", str(found.file))
+        words = (
+            "--disks",
+            ",".join(NAMES[:3]),
+            "--volume",
+            "lun",
+            "--home",
+            A,
+            "--export",
+            "iscsi",
+            "--portal",
+            f"{A}:10.0.0.1",
+        )
+        assert call("create", "md11", *words, "--portal", f"{B}:10.0.0.2", "--yes").return_value == 0
+        found.settle()
+    return place
+
+
+def sited(manager: LivingManager, prepared: Path, place: Path, patch: pytest.MonkeyPatch) -> Site:
+    patch.setenv("OCF_ROOT", str(prepared / "ocf"))
+    patch.setenv("QUORATE_RUN", str(place))
+    machine = Machine(place / "machine")
+    found = Site(manager, machine)
+    patch.setattr(live.LiveBackend, "local_node", lambda backend: found.here)
+    patch.setattr(storage_changes, "Devices", lambda: Devices(str(machine.root)))
+    patch.setattr("quorate.tools.storage.disks.ask_agent", lambda *given: None)
+    patch.setattr(works, "execute", found.execute)
+    return found
+
+
+@pytest.fixture
+def site(prepared: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Site]:
+    with LivingManager(str(tmp_path)) as manager:
+        manager.cib = Cib.parse((prepared / "cib.xml").read_bytes())
+        yield sited(manager, prepared, tmp_path, monkeypatch)
