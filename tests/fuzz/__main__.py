@@ -21,7 +21,7 @@ from typing import Any
 
 import hypothesis
 
-from . import decoders, manager, store
+from . import decoders, manager, patterns, store
 from .target import HANG_SECONDS, Finding, Hang, Target, interrupted_after
 
 FINDINGS = Path("build/fuzz")
@@ -40,7 +40,7 @@ class Tally:
 
 
 def all_targets() -> list[Target]:
-    return [*manager.targets(), *store.targets(), *decoders.targets()]
+    return [*manager.targets(), *store.targets(), *decoders.targets(), *patterns.targets()]
 
 
 def identify(error: BaseException) -> str:

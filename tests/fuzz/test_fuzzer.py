@@ -15,7 +15,7 @@ from quorate.model import update
 from quorate.model.cib import status
 
 from . import __main__ as runner
-from . import decoder_table, decoders, makers, manager, target, values
+from . import decoder_table, decoders, makers, manager, patterns, target, values
 
 
 def test_every_decoder_has_a_target_or_an_exemption() -> None:
@@ -91,3 +91,9 @@ def test_a_refusal_by_return_value_is_not_counted_as_accepted(name: str) -> None
 def test_a_toml_recipe_is_the_same_tree() -> None:
     tree = {"a b": [{"c": '\0"\U0001f4a5', "d": True}], "e": -1, "f": float("inf")}
     assert tomllib.loads(values.as_text(values.Toml({**tree, "g": None}))) == tree
+
+
+def test_each_exempt_regular_expression_exists() -> None:
+    texts = [expression.text for expression in patterns.find_expressions()]
+    assert len(texts) > 200
+    assert [start for start in patterns.EXEMPT if not any(text.startswith(start) for text in texts)] == []

@@ -12,6 +12,7 @@ from quorate.model.entries import Position
 from quorate.model.files import detector
 from quorate.model.files.mistakes import SettingsError
 from quorate.model.state import files
+from quorate.tools.shell.language import lexer
 
 _LONG = b"9" * 5_000
 
@@ -51,3 +52,9 @@ def test_only_the_first_mistakes_of_a_file_are_listed(count: int, last: str) -> 
         detector.parse(text.encode(), "detect.toml")
     assert len(refusal.value.mistakes) == min(count, 101)
     assert last in str(refusal.value.mistakes[-1])
+
+
+def test_a_line_of_the_shell_has_a_limited_number_of_words() -> None:
+    assert len(lexer.split("a " * lexer.LINE_WORDS_MAX)) == lexer.LINE_WORDS_MAX
+    with pytest.raises(lexer.LanguageError, match="more than 50000 words"):
+        lexer.split("a " * (lexer.LINE_WORDS_MAX + 2))

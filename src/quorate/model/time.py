@@ -242,7 +242,7 @@ def calendar_moment(moment: int, zone: Zone = UTC) -> CalendarMoment:
 
 
 _UNITS_MS = (("ms", 1.0), ("us", 0.001), ("s", 1000.0), ("m", 60_000.0), ("h", 3_600_000.0))
-_INTERVAL = lazy_pattern(r"^(-?[0-9]+)(?:\.[0-9]*)?\s*(.*)$")
+_INTERVAL = lazy_pattern(r"^(-?[0-9]++)(?:\.[0-9]*+)?+\s*+(.*)$")
 
 
 @functools.lru_cache(1024)  # a configuration says "10s" a thousand times

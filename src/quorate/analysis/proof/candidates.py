@@ -36,7 +36,7 @@ from .verdicts import Verdict, Word
 FENCING_MS = 30_000  # what a device may need, with some patience
 LONG_MONITOR_MS = 60_000
 _TIMEOUTS = ("pcmk_reboot_timeout", "pcmk_off_timeout")
-_SHORTAGE = lazy_pattern(r"([^:, ]+): (\d+) needed, (-?\d+) left")
+_SHORTAGE = lazy_pattern(r"(?<![^:, ])([^:, ]++): (\d+) needed, (-?\d+) left")
 _MOVES = ("cli-prefer-", "cli-ban-")
 SHELL, OWN = "crm", "quorate"
 LETTERS = ("external/sbd", "fence_sbd")  # their letters need the daemon sbd, which does not run beside quorate

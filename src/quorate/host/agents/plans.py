@@ -99,8 +99,8 @@ def fence_plan(
 
 
 HEAD_BYTES_MAX = 64 * 1024
-_line = lazy_pattern(r"^#\s*([A-Za-z-]+):\s*(.*)$")
-_continued = lazy_pattern(r"^#(?:\t|  )\s*(.*)$")
+_line = lazy_pattern(r"^#\s*([A-Za-z-]+):\s*+(.*)$")
+_continued = lazy_pattern(r"^#(?:\t|  )\s*+(.*)$")
 
 
 def lsb_metadata(path: Path) -> bytes:

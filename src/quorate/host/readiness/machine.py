@@ -143,7 +143,7 @@ def unit_files(name: str) -> tuple[str, ...]:
     """The files of a systemd unit: the one that counts, and its additions."""
     if "." not in name:
         name += ".service"
-    generic = re.sub(r"@.*(?=\.\w+$)", "@", name)
+    generic = re.sub(r"@[^@]*(?=\.\w+$)", "@", name)
     main = next(
         (path for each in (name, generic) for folder in UNIT_FOLDERS if os.path.lexists(path := f"{folder}/{each}")),
         None,

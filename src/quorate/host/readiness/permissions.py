@@ -19,7 +19,7 @@ from quorate.model.readiness import Fact
 PROFILES = Path("/sys/kernel/security/apparmor/profiles")
 SELINUX = Path("/sys/fs/selinux/enforce")
 LIMITS = ("/etc/security/limits.conf", "/etc/security/limits.d")
-_COUNTED = re.compile(r"\s*counter packets \d+ bytes \d+|\[\d+:\d+\]\s*|\s*# handle \d+")
+_COUNTED = re.compile(r"(?:(?<!\s)\s++)?counter packets \d+ bytes \d+|\[\d+:\d+\]\s*|(?:(?<!\s)\s++)?# handle \d+")
 _RULES_MAX = 500
 
 

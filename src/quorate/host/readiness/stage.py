@@ -120,7 +120,7 @@ def service_user(candidate: Candidate) -> str:
 
 
 _MISSING_LIBRARY = re.compile(r"^\s*(\S+) => not found", re.MULTILINE)
-_FOUND_LIBRARY = re.compile(r"(/\S+) \(0x")
+_FOUND_LIBRARY = re.compile(r"(?<!\S)(/\S++) \(0x")
 _ELF = b"\x7fELF"
 
 

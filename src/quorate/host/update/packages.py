@@ -251,8 +251,8 @@ def _kept_by_rpm(told: str) -> tuple[str, ...]:
 # ---- zypper -----------------------------------------------------------------------------------------------------------
 
 _ZYPPER = ("zypper", "--non-interactive")
-_ZYPPER_UPDATE = lazy_pattern(r"<update ([^>]*)>")
-_ZYPPER_VALUE = lazy_pattern(r'([\w-]+)="([^"]*)"')
+_ZYPPER_UPDATE = lazy_pattern(r"<update ([^<>]*)>")
+_ZYPPER_VALUE = lazy_pattern(r'(?<![\w-])([\w-]++)="([^"]*)"')
 _ZYPPER_REBOOT, _ZYPPER_AGAIN = 102, 103  # 106: a source was left out; 107: a script failed, though the package counts as installed
 
 

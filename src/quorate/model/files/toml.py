@@ -64,7 +64,7 @@ def values_of(text: str, source: str = "") -> dict[str, Any]:
     except ValueError as error:  # a TOMLDecodeError, or a number of thousands of digits
         where = re.search(r"at line (\d+), column (\d+)", str(error))
         line = int(where[1]) if where else text.count("\n") + 1
-        what = say("mistakes.no-toml", error=re.sub(r"\s*\(at [^)]*\)", "", str(error)))
+        what = say("mistakes.no-toml", error=re.sub(r"(?<!\s)\s*+\(at [^()]*\)", "", str(error)))
         raise NotToml(str(error), _without_key(source, what, say("mistakes.correct-line"), line)) from None
 
 
@@ -114,7 +114,7 @@ _WORDS = {  # what stands there, and what to write
     "array": (say("mistakes.is-list"), say("mistakes.write-a-list")),
     "object": (say("mistakes.is-table"), say("mistakes.write-a-table")),
 }
-_KINDS = lazy_pattern(r"[Ee]xpected `(\w+)[^`]*`, got `(\w+)`")
+_KINDS = lazy_pattern(r"[Ee]xpected `(\w++)[^`]*+`, got `(\w+)`")
 _BOUND = lazy_pattern(r"[Ee]xpected `(?:int|float)` (>=|<=|>|<) (-?[\d.]+)")
 _BOUNDS = {">=": "mistakes.use-least", "<=": "mistakes.use-most", ">": "mistakes.use-above", "<": "mistakes.use-below"}
 
@@ -131,7 +131,7 @@ def _explained(error: str, kind: Any, remedy: Said) -> Finding:
         name = missing[1]
         todo = say("mistakes.add-table", name=name) if _is_table(_meant(meant, (name,))) else say("mistakes.add-key", name=name)
         return path, say("mistakes.key-missing", name=name), todo
-    if value := re.search(r"[Ii]nvalid enum value '?(.*?)'?$", what):
+    if value := re.search(r"(?s)[Ii]nvalid enum value '?(.*?)'?$", what):
         known = [str(each) for each in meant.values] if isinstance(meant, inspect.LiteralType) else []
         return path, say("mistakes.no-value", value=repr(value[1])), _one_of(value[1], known) or remedy
     if bound := _BOUND.search(what):

@@ -179,8 +179,8 @@ def _without_place(report: Flaw) -> Said:
 # ---- numbers that are half read --------------------------------------------------------------------------------------
 # Numbers of which only the beginning is read, as in Pacemaker: 1.000 and 1,000 count as 1, and 1.5s is one second.
 
-_NUMBER = lazy_pattern(r"\s*([+-]?\d+)(?:\.0{0,2})?\s*(.*?)\s*")  # 5.0 is 5, whoever reads it
-_TIME = lazy_pattern(r"\s*(\d+)[.,](?!0{0,2}(?:\D|$))\d+\s*([a-z]*)\s*", re.IGNORECASE)
+_NUMBER = lazy_pattern(r"\s*+([+-]?\d++)(?:\.0{0,2})?+\s*+(.*\S|)\s*+")  # 5.0 is 5, whoever reads it
+_TIME = lazy_pattern(r"\s*(\d+)[.,](?!0{0,2}(?:\D|$))\d++\s*+([a-z]*+)\s*+", re.IGNORECASE)
 _NUMBERS = (ValueKind.INTEGER, ValueKind.SCORE, ValueKind.PERCENTAGE)
 _PAIRS = {"cluster_property_set": CLUSTER, "meta_attributes": RESOURCE | OPERATION}
 _TIMES = ("interval", "timeout", "start-delay")

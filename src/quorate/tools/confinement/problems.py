@@ -109,7 +109,7 @@ _TAIL_BYTES = 4 * 1024 * 1024
 _SECONDS = 5
 _FIELD = re.compile(r'\b(\w+)=("[^"]*"|\S+)')
 _TIME = re.compile(r"audit\((\d+\.\d+):"), re.compile(r"^(\d+\.\d+) ")
-_RIGHTS = re.compile(r"avc: +denied +\{ ([^}]*) \}")
+_RIGHTS = re.compile(r"avc: +denied +\{ ([^{}]*) \}")
 _OF_SELINUX, _OF_APPARMOR = re.compile(r":quorate_([a-z]+)_t\b"), re.compile(r"\bquorate-([a-z]+)")
 
 

@@ -18,7 +18,7 @@ from quorate.tools.failure import CommandFailed, Exit
 
 from .execution import Execution, FailedAction
 
-_INJECTION = lazy_pattern(r"^(.+)_([a-z_-]+?)_(\d+)@([^=]+)=(\d{1,9})$")
+_INJECTION = lazy_pattern(r"^(.+)_([a-z_-]{1,64}?)_(\d+)@([^=@]+)=(\d{1,9})$")
 _NODE = {"node-up": ("Online", "Bringing node {} online"), "node-down": ("Offline", "Taking node {} offline"),
          "node-fail": ("Failing", "Failing node {}")}
 _TICKET = {"ticket-grant": ("granted", "true", "Granting", "Granting ticket {}"),

@@ -16,6 +16,7 @@ from quorate.model.harmless import unseen, visible
 from quorate.model.patterns import lazy_pattern
 
 LINE_CHARS_MAX = 1 << 20
+LINE_WORDS_MAX = 50_000  # Each word may become an XML element, so this bounds the time that a line takes.
 LINES_MAX = 100_000
 _DOUBLE = "“”„‟″«»"
 _SINGLE_PAIR = lazy_pattern(r"(?<![^\s=])[‘‚‛](.*?)[’‘]")
@@ -87,6 +88,8 @@ def split(text: str, *, is_argument: bool = False) -> list[str]:
         elif parts:
             words.append("".join(parts))
             parts = []
+            if len(words) > LINE_WORDS_MAX:
+                raise LanguageError(f"the line has more than {LINE_WORDS_MAX} words", remedy="split it into several objects")
     return [*words, "".join(parts)] if parts else words
 
 

@@ -137,9 +137,9 @@ def operation(words: Words, context: Context) -> Element:
     if len(loose):
         element.insert(0, loose)
         if "interval" not in element.attrib:
-            for each in loose:
-                if hint := did_you_mean(each.get("name") or "", ("interval",)):
-                    raise words.error(f"operation {name}: there is no option {each.get('name')}{hint}")
+            for nvpair_element in loose[:100]:  # Each comparison is slow.
+                if hint := did_you_mean(nvpair_element.get("name") or "", ("interval",)):
+                    raise words.error(f"operation {name}: there is no option {nvpair_element.get('name')}{hint}")
             raise words.error(f"operation {name}: interval= must stand before instance attributes",
                               near=loose[0].get("name"))  # fmt: skip
     if "interval" not in element.attrib:

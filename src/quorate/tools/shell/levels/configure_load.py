@@ -30,7 +30,7 @@ from . import Command
 METHODS = ("replace", "update", "push")
 URL_BYTES_MAX = 16 * 1024 * 1024
 URL_SECONDS = 20
-_WIDE = lazy_pattern(r"^(\s*<\?xml[^>]*?)\s+encoding=[\"']UTF-(?:16|32)\w*[\"']", re.IGNORECASE)  # it is no longer
+_WIDE = lazy_pattern(r"^(\s*<\?xml[^>]*?)(?<!\s)\s++encoding=[\"']UTF-(?:16|32)\w*[\"']", re.IGNORECASE)  # it is no longer
 _ORDER = {
     "node": 0, "property": 1, "rsc_defaults": 1, "op_defaults": 1, "rsc_template": 2, "primitive": 3, "group": 4, "clone": 5,
     "ms": 5, "promotable": 5, "bundle": 5, "tag": 7, "fencing_topology": 7, "location": 8, "colocation": 8, "order": 8,
