@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Run a dual-controller storage lab of small virtual machines on this host. It needs root; run build.sh once before.
 
   lab.py up [MACHINE...] [--share PATH]  start all machines, or the named ones; PATH appears in them under the same name

@@ -149,7 +149,7 @@ def operation(words: Words, context: Context) -> Element:
     if len(loose):
         element.insert(0, loose)
         if "interval" not in element.attrib:
-            for each in loose:
+            for each in loose[:100]:  # Each comparison is slow.
                 if hint := did_you_mean(each.get("name") or "", ("interval",)):
                     raise words.error(f"operation {name}: there is no option {each.get('name')}{hint}")
             raise words.error(
