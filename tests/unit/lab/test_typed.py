@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import runpy
 import sys
 from pathlib import Path
 
 import pytest
-from laboratory import arguments
 
 from quorate.lab.lab import typed
+from tests import REPO_ROOT
 
 
 def test_a_program_outside_of_the_path_is_named_by_its_place(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -22,5 +23,7 @@ def test_a_program_outside_of_the_path_is_named_by_its_place(tmp_path: Path, mon
 
 
 def test_the_former_command_means_the_laboratory_that_is_up() -> None:
+    # By its path: once `quorate` is imported, the name `laboratory` leads to `quorate.lab`.
+    arguments = runpy.run_path(str(REPO_ROOT / "packages/editable/laboratory.py"))["arguments"]
     assert arguments(["enter", "n1", "crm_mon", "-1"], ["demo"]) == ["enter", "--name", "demo", "n1", "crm_mon", "-1"]
     assert arguments(["list"], ["demo"]) == ["list"]
