@@ -53,16 +53,18 @@ def live() -> Iterator[Live]:
     with Laboratory(stack.plan(NODES)) as lab:
         lab.power_on()
         stack.all_online(lab)
-        yield Live(lab, stack)
+        live = Live(lab, stack)
+        live.until_everybody_carries()
+        live.ok(
+            "crm",
+            "configure",
+            stdin="property stonith-enabled=false\nprimitive d ocf:heartbeat:Dummy params fake=x meta target-role=Stopped\n",
+        )
+        yield live
 
 
 def test_a_secret_is_on_every_node_and_not_in_the_cib(live: Live) -> None:
     live.until_everybody_carries()
-    live.ok(
-        "crm",
-        "configure",
-        stdin="property stonith-enabled=false\nprimitive d ocf:heartbeat:Dummy params fake=x meta target-role=Stopped\n",
-    )
     live.ok("cibsecret", "set", "d", "password", "-", stdin="hush hush\n")
     for node in NODES:
         assert live.ok("cibsecret", "get", "d", "password", node=node) == "hush hush\n"
@@ -73,6 +75,7 @@ def test_a_secret_is_on_every_node_and_not_in_the_cib(live: Live) -> None:
 
 
 def test_a_node_that_was_away_gets_what_was_set_meanwhile(live: Live) -> None:
+    live.ok("cibsecret", "set", "d", "password", "first")
     live.ok("crm", "cluster", "stop", "n3")
     live.stack.until("n3 has left", lambda: live.stack.online(live.lab, "n1") == {"n1", "n2"}, timeout=60)
     live.lab.power_off("n3")
@@ -93,6 +96,7 @@ def test_a_node_that_was_away_gets_what_was_set_meanwhile(live: Live) -> None:
 
 def test_a_report_of_all_nodes_without_secrets(live: Live) -> None:
     live.until_everybody_carries()
+    live.ok("cibsecret", "set", "d", "password", "-", stdin="hush hush\n")
     live.ok("crm_resource", "-r", "d", "-p", "passwd", "-v", "clear-text")
     live.ok("crm_resource", "--wait")  # else the nodes could be asked for the CIB before and after a probe
     path = live.ok("crm_report", "-f", "1h", "-Q", "--dest", "/tmp/outage").strip()

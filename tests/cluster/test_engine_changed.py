@@ -49,6 +49,9 @@ def on_heartbeat(cluster: Cluster) -> str:
 
 def test_there_and_back_while_a_client_is_served(cluster: Cluster) -> None:
     with explained(cluster):
+        if not runs(cluster, "corosync"):
+            assert change(cluster, "corosync").returncode == 0
+            cluster.stack.engine = GROUP_LAYER["corosync"]
         serving = cluster.settle()
         for engine in ("heartbeat", "corosync", "heartbeat"):
             since = boottime_ns()

@@ -132,7 +132,12 @@ def galera() -> Iterator[Galera]:
 
 def test_one_begins_and_all_three_are_promoted(galera: Galera) -> None:
     galera.whole()
-    assert galera.sql("n1", "create database d; create table d.t (v int primary key); insert into d.t values (1)") == ""
+    assert (
+        galera.sql(
+            "n1", "create database if not exists d; create table d.t (v int primary key); insert into d.t values (1)"
+        )
+        == ""
+    )
     galera.until("the others have the row", lambda: all(galera.sql(node, "select v from d.t") == "1" for node in NODES))
 
 
@@ -140,14 +145,26 @@ def test_a_node_without_power_joins_again_and_has_what_it_missed(galera: Galera)
     galera.whole()
     galera.lab.power_off("n3")
     galera.until("the others go on", lambda: galera.promoted("n1") == {"n1", "n2"} and galera.members("n1") == "2")
-    assert galera.sql("n2", "create table d.missed (v int primary key); insert into d.missed values (2)") == ""
+    assert (
+        galera.sql(
+            "n2",
+            "create database if not exists d; create table d.missed (v int primary key); insert into d.missed values (2)",
+        )
+        == ""
+    )
     galera.whole()
     assert galera.sql("n3", "select v from d.missed") == "2"
 
 
 def test_all_lose_their_power_and_come_back_with_all_rows(galera: Galera) -> None:
     galera.whole()
-    assert galera.sql("n3", "create table d.last (v int primary key); insert into d.last values (3)") == ""
+    assert (
+        galera.sql(
+            "n3",
+            "create database if not exists d; create table d.last (v int primary key); insert into d.last values (3)",
+        )
+        == ""
+    )
     for node in NODES:
         galera.lab.power_off(node)
     galera.whole()

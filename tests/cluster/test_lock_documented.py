@@ -40,6 +40,12 @@ def cluster() -> Iterator[LockCluster]:
         properties={"stonith-enabled": "false", "no-quorum-policy": "ignore"}, resources=(address(), server())
     )
     made = LockCluster(loose, longest_ms=LONGEST_MS, runs=())
+    try:
+        with explained(made):  # at once, before the lock service grants anything
+            made.lab.run("n1", ["sh", "-e", "-c", example()])
+    except BaseException:
+        made.lab.close()
+        raise
     yield made
     holders = made.lab.double_holders(FLOATING)
     made.lab.close()
@@ -48,12 +54,12 @@ def cluster() -> Iterator[LockCluster]:
 
 def test_it_serves_although_it_is_typed_before_the_service_grants_anything(cluster: LockCluster) -> None:
     with explained(cluster):
-        cluster.lab.run("n1", ["sh", "-e", "-c", example()])
         cluster.lab.await_answer(boottime_ns(), SERVED_SECONDS, NODES)
 
 
 def test_it_serves_after_a_power_cut_of_both_nodes_and_the_service(cluster: LockCluster) -> None:
     with explained(cluster):
+        cluster.lab.await_answer(boottime_ns(), SERVED_SECONDS, NODES)
         for machine in (*NODES, ARBITER):
             cluster.lab.power_off(machine)
         cut = boottime_ns()
@@ -73,6 +79,7 @@ def test_a_power_switch_and_an_interface_that_come_later_are_found(cluster: Lock
     """The device's check has no answer at first, and the shared address no interface, on either node."""
     lab, stack = cluster.lab, cluster.stack
     with explained(cluster):
+        lab.await_answer(boottime_ns(), SERVED_SECONDS, NODES)
         stack.all_online(lab, NODES)
         for node in NODES:
             lab.switch_reachable(node, False)

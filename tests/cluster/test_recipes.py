@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import functools
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 import pytest
 
@@ -43,8 +44,7 @@ def cluster() -> Iterator[PeopleCluster]:
         yield made
 
 
-@pytest.mark.parametrize("what", DOES)
-def test_a_role_does_what_the_page_says_and_nothing_else(cluster: PeopleCluster, what: str, agreed: object) -> None:  # noqa: F811
+def check_role(cluster: PeopleCluster, what: str, agreed: object) -> None:  # noqa: F811
     lab, name = cluster.lab, re.sub(r"\W+", "-", what)
     before = {
         section: lab.run("n1", ["cibadmin", "--query", "--scope", section]).stdout for section in ("resources", "nodes")
@@ -79,7 +79,22 @@ def test_a_role_does_what_the_page_says_and_nothing_else(cluster: PeopleCluster,
     ] == []
 
 
-def test_what_was_tried_has_started_nothing_and_fenced_nobody(cluster: PeopleCluster) -> None:
+@pytest.fixture(scope="module")
+def check(cluster: PeopleCluster, agreed: object) -> Callable[[str], None]:  # noqa: F811
+    """Tries a role once, for whichever test asks first."""
+    return functools.cache(lambda what: check_role(cluster, what, agreed))
+
+
+@pytest.mark.parametrize("what", DOES)
+def test_a_role_does_what_the_page_says_and_nothing_else(check: Callable[[str], None], what: str) -> None:
+    check(what)
+
+
+def test_what_was_tried_has_started_nothing_and_fenced_nobody(
+    cluster: PeopleCluster, check: Callable[[str], None]
+) -> None:
+    for what in DOES:
+        check(what)
     status = cluster.lab.run("n1", ["cibadmin", "--query", "--scope", "status"]).stdout
     assert "ghost" not in status and "terminate" not in status
     assert [event for event in cluster.lab.events() if event["event"] == "switch-order"] == []

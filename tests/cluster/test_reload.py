@@ -21,7 +21,7 @@ from .web_cluster import ENGINES, NODES, Cluster, explained, movements
 pytestmark = pytest.mark.namespaces
 
 
-@pytest.fixture(scope="module", params=ENGINES)
+@pytest.fixture(params=ENGINES)
 def cluster(request: pytest.FixtureRequest) -> Iterator[Cluster]:
     made = Cluster(request.param)
     yield made
@@ -34,7 +34,7 @@ def processes(cluster: Cluster, node: str) -> set[int]:
 
 
 def test_nodes_that_are_asked_at_once_take_turns(cluster: Cluster) -> None:
-    """First of all: later each waits for its own engine, and they may not meet."""
+    """It needs a new cluster: after a reload each node waits for its own engine, and they may not meet."""
     with explained(cluster):
         serving, since = cluster.settle(), boottime_ns()
         with ThreadPoolExecutor() as pool:

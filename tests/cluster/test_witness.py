@@ -36,14 +36,20 @@ def cluster() -> Iterator[ThirdPartyCluster]:
     assert holders == []
 
 
+def served_by(cluster: ThirdPartyCluster, node: str) -> tuple[str, str]:
+    """Settles the cluster with the service on `node`. Returns that node and the other one."""
+    serving, other = cluster.settle()
+    if serving == node:
+        return serving, other
+    cluster.lab.run(node, ["crm_resource", "--move", "--resource", "web", "--node", node])
+    cluster.lab.await_answer(boottime_ns(), 30, [node])
+    cluster.lab.run(node, ["crm_resource", "--clear", "--resource", "web"])
+    return node, serving
+
+
 def test_who_is_cut_off_from_everything_loses_its_power_and_the_other_serves(cluster: ThirdPartyCluster) -> None:
     with explained(cluster):
-        serving, other = cluster.settle()
-        if serving == "n2":
-            cluster.lab.run("n1", ["crm_resource", "--move", "--resource", "web", "--node", "n1"])
-            cluster.lab.await_answer(boottime_ns(), 30, ["n1"])
-            cluster.lab.run("n1", ["crm_resource", "--clear", "--resource", "web"])
-            serving, other = "n1", "n2"
+        serving, other = served_by(cluster, "n1")
         time.sleep(REPORTED_SECONDS)
         struck = boottime_ns()
         cluster.lab.cut(serving)
@@ -54,11 +60,10 @@ def test_who_is_cut_off_from_everything_loses_its_power_and_the_other_serves(clu
 
 
 def test_the_side_that_serves_is_granted_and_the_losers_power_is_cut(cluster: ThirdPartyCluster) -> None:
-    """Heartbeats only are cut: both ask, one is granted, and nobody but the witness touches the switch. It is n2 that serves now,
+    """Heartbeats only are cut: both ask, one is granted, and nobody but the witness touches the switch. It is n2 that serves,
     and with nothing between them n1 would win."""
     with explained(cluster):
-        serving, other = cluster.settle()
-        assert serving == "n2"
+        serving, other = served_by(cluster, "n2")
         time.sleep(REPORTED_SECONDS)
         struck = boottime_ns()
         for node in (serving, other):  # both cards are without a cable: that decides nothing
