@@ -73,7 +73,7 @@ class _FormerNameFinder:
 
     def find_spec(self, fullname: str, path: object = None, target: object = None) -> "ModuleSpec | None":
         present = present_name(fullname)
-        if present is None:
+        if present is None or fullname == "laboratory":  # That one is a file, which adds names of its own.
             return None
         from importlib.machinery import ModuleSpec
         from importlib.util import find_spec
